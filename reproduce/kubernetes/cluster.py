@@ -170,6 +170,11 @@ class Namespace:
         statuses = {pod["metadata"]["name"]: pod["status"] for pod in self.get("pods")["items"]}
         return {name: status["podIP"] for name, status in statuses.items() if "podIP" in status}
 
+    def pod_ids(self) -> dict[str, str]:
+        """Return the UID of each pod, which distinguishes it from an earlier one with its name."""
+        pods = self.get("pods")["items"]
+        return {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in pods}
+
     def command(self, *arguments: str) -> list[str]:
         """Return a user's command line: under the shipped Role, with no route to the pods."""
         return _on_workstation(self._kubeconfig, sys.executable, "-m", "swimnomad", *arguments)

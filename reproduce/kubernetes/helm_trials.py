@@ -69,11 +69,6 @@ def _wait_whole(release: Release, seconds: float = 300.0) -> None:
     wait_until(lambda: release.has_key(KEY))
 
 
-def _pod_ids(release: Release) -> dict[str, str]:
-    pods = release.get("pods")["items"]
-    return {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in pods}
-
-
 def _out_of_memory(release: Release) -> Outcome:
     release.values["beforeStart"] = _USE_MEMORY
     start_with_data(release)
@@ -83,11 +78,11 @@ def _out_of_memory(release: Release) -> Outcome:
         executed = _repair(release, "oom-killed", "too low")
         _wait_whole(release)
     # With the advised value in the values file, the next upgrade has nothing to do.
-    pods = _pod_ids(release)
+    pods = release.pod_ids()
     release.upgrade(**{"resources.limits.memory": "400Mi"})
     release.wait_settled()
     limits = [pod["spec"]["containers"][0]["resources"] for pod in release.get("pods")["items"]]
-    if _pod_ids(release) != pods or any(one["limits"]["memory"] != "400Mi" for one in limits):
+    if release.pod_ids() != pods or any(one["limits"]["memory"] != "400Mi" for one in limits):
         raise RuntimeError(f"the limit has not outlasted an upgrade: {limits}")
     return Outcome(executed, quorum)
 
@@ -168,14 +163,14 @@ def _tuned(release: Release) -> Outcome:
         if advice["values"]:  # They have started a rollout.
             executed += _execute(release, advice["rollout_commands"])
             _wait_whole(release, ROLLOUT_TIME)
-        pods, pacing = _pod_ids(release), _pacing(release)
+        pods, pacing = release.pod_ids(), _pacing(release)
         values = {key.removeprefix("server."): one for key, one in advice["values"].items()}
         release.upgrade(**values, annotations={"upgrade": "2"})
         if _pacing(release) != pacing:
             raise RuntimeError(f"the upgrade has changed {pacing} to {_pacing(release)}")
         executed += _execute(release, advice["rollout_commands"])
         _wait_whole(release, ROLLOUT_TIME)
-    if not set(_pod_ids(release).values()).isdisjoint(pods.values()):
+    if not set(release.pod_ids().values()).isdisjoint(pods.values()):
         raise RuntimeError("the upgrade has not replaced all pods")
     return Outcome(executed, quorum)
 

@@ -26,6 +26,8 @@ from reproduce.kubernetes.cluster import (
 from reproduce.kubernetes.faults import try_fault
 from reproduce.kubernetes.helm_trials import try_release
 from reproduce.kubernetes.rollouts import apply_commands, predict, tune
+from swimnomad.clusters.kubernetes.command_lines import delete_pods
+from swimnomad.clusters.state.namespace import NamespaceFacts
 
 REPAIRS = ("consul-scaled-down", "consul-wrong-selector", "dskit-missing-image")
 RELEASES = ("one-server-out-of-memory", "bad-value", "two-volumes-lost")
@@ -132,13 +134,30 @@ def _lives(record: Path) -> dict[str, list[str]]:
     return lives
 
 
+def try_deletion() -> list[list[str]]:
+    """Delete one pod that is slow to stop, and then two. Return the old pods left each time."""
+    with Workload("dskit") as workload:
+        # As PID 1, `sleep` ignores SIGTERM, and so uses its whole grace period.
+        container = {"name": "sleep", "image": "test/pause:1", "imagePullPolicy": "Never"}
+        workload.pod |= {"containers": [container], "terminationGracePeriodSeconds": 10}
+        workload.create()
+        wait_until(lambda: workload.is_rolled_out("ready"))
+        objects = NamespaceFacts(context="", name=workload.name, time=0, pods=(), workloads=())
+        old_pods, remaining = workload.pod_ids().items(), []
+        for pods in (["dskit-0"], ["dskit-1", "dskit-2"]):
+            apply_commands(workload, delete_pods(objects, pods))
+            remaining.append(sorted(name for name, _ in old_pods & workload.pod_ids().items()))
+        return remaining
+
+
 def try_repair(name: str) -> dict[str, Any]:
     return try_fault(name)._asdict()
 
 
 def main(directory: Path) -> None:
     """Write `NAME.json` for each trial. One that fails prints its traceback instead."""
-    trials = {"consul": try_consul} | {name: partial(try_repair, name) for name in REPAIRS}
+    trials = {"consul": try_consul, "deletion": try_deletion}
+    trials |= {name: partial(try_repair, name) for name in REPAIRS}
     trials |= {name: partial(try_release, name) for name in RELEASES}
     if (image := directory / "image.tar").exists():
         trials["deployment"] = partial(try_deployment, image)

@@ -72,6 +72,10 @@ def test_patch_from_tune_halves_the_predicted_outage(result_of):
     assert result["tuned_outage"] < result["outage"] / 2
 
 
+def test_printed_deletion_returns_only_once_the_old_pods_are_gone(result_of):
+    assert result_of("deletion") == [["dskit-1", "dskit-2"], []]
+
+
 @pytest.mark.parametrize("name", REPAIRS)
 def test_printed_commands_repair_the_cluster(result_of, name):
     result = result_of(name)

@@ -1,7 +1,8 @@
 """Executes the printed repairs of random layouts on an imitation of the StatefulSet controller.
 
 The imitation shares no code with the planner. A controller acts at once, and a new pod stays
-unready until a command waits for it.
+unready until a command waits for it. Until a command has waited for a deletion, kubectl could still
+see the old pod, so no other command may run.
 """
 
 import json
@@ -94,6 +95,7 @@ class Imitation:
         self.revisions = {workload.name: 0 for workload in objects.workloads}
         self.held = set(self.revisions if self.model.policy.strategy == "OnDelete" else ())
         self.wiped = set()
+        self.terminating = set()
 
     def zone_of(self, pod):
         return pod.name[0] if self.model.policy.rollout_group else pod.name
@@ -145,6 +147,8 @@ class Imitation:
                 self.held and self.model.policy.strategy != "OnDelete" and self.sets_strategy
             )
             self.revisions = dict.fromkeys(self.revisions, 1 + self.model.has_go_memory_limit)
+        elif polled := re.match(r"\(while .* get pod (.*) --ignore-not-found ", step.command):
+            self.terminating -= set(polled[1].split())
         else:
             gate, _, command = step.command.rpartition(" && ")
             self.kubectl(shlex.split(command)[3:], is_gated=bool(gate))
@@ -155,6 +159,7 @@ class Imitation:
         return not self.model.is_server or self.model.policy.partition
 
     def kubectl(self, words, *, is_gated):
+        assert not self.terminating or words[0] == "delete", words
         match words:
             case ["patch", "pod", name, *_]:
                 self.pods[name].is_resized = True
@@ -165,10 +170,12 @@ class Imitation:
                 )
             case ["set", "resources", resource, *_]:
                 self.revisions[resource[-1]] = 1
-            case ["delete", "pod", name, selector] if selector.startswith("--selector"):
+            case ["delete", "pod", name, selector, "--wait=false"] if "--selector" in selector:
+                self.terminating.add(name[-3:])
                 if (pod := self.pods[name[-3:]]).revision == 0:
                     self.delete(pod)
-            case ["delete", "pod", *names]:
+            case ["delete", "pod", *names, "--wait=false"]:
+                self.terminating.update(names)
                 for name in names:
                     self.delete(self.pods[name], is_gated=is_gated)
             case ["wait", "--for=condition=Ready", _, "pod", *names]:
@@ -192,6 +199,7 @@ def test_repair_starts_all_pods_and_harms_none_without_saying_so(objects):
         assert repair.steps[0].action == "run"
         for step in repair.steps:
             cluster.execute(step)
+        assert not cluster.terminating
         cluster.start_pods()
         assert all(pod.is_ready for pod in cluster.pods.values())
         assert bool(cluster.wiped) is ("is on no persistent volume" in repair.risk)

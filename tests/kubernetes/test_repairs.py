@@ -21,7 +21,7 @@ _KINDS = {
     r"set resources \w+/(\S+)": "edit",
     r"rollout undo \w+/(\S+)": "undo",
     r"patch pod (\S+) --subresource=resize": "resize",
-    r"swimnomad .* --safe-to-stop (\S+) .* && .* delete pod \1$": "gate",
+    r"swimnomad .* --safe-to-stop (\S+) .* && .* delete pod \1 --wait=false$": "gate",
     r"delete pod (?:--field-selector=metadata.name=)?([a-z0-9 -]*\d)": "delete",
     r"(?:.* && )?helm .* (upgrade|rollback) demo": "helm",
 }
@@ -33,7 +33,7 @@ def outline(repair):
     for command in commands(repair):
         matches = ((kind, re.match(pattern, command)) for pattern, kind in _KINDS.items())
         kind, match = next((pair for pair in matches if pair[1]), ("", None))
-        if match or not command.startswith(("wait ", "rollout status ")):
+        if match or not command.startswith(("wait ", "rollout status ", "(while terminating=")):
             lines.append(f"{kind} {match[1]}" if match else command)
     return lines
 
@@ -150,6 +150,19 @@ def test_workload_of_an_operator_gets_no_command(diagnosis_of):
     finding = first_finding(diagnosis_of, namespace)
     assert [outline(repair) for repair in finding["repairs"]] == [["manual"]]
     assert "in the ConsulCluster main too" in " ".join(finding["advice"])
+
+
+# --- clients --------------------------------------------------------------------------------------
+
+
+def test_repair_does_not_wait_for_the_old_name_of_a_daemonset_pod(diagnosis_of):
+    namespace = consul(has_clients=True)
+    limited(namespace.workloads["demo-client"]).spec["updateStrategy"] = {"type": "OnDelete"}
+    namespace.pods["demo-client-0"].crash("OOMKilled")
+    (repair,) = first_finding(diagnosis_of, namespace)["repairs"]
+    assert outline(repair) == ["edit demo-client", "delete demo-client-0", "manual"]
+    assert not any(command.startswith("wait ") for command in commands(repair))
+    assert "Wait until its new pods are ready" in repair["steps"][-1]["content"]
 
 
 # --- ingesters ------------------------------------------------------------------------------------
@@ -299,6 +312,10 @@ def test_one_rollback_covers_all_broken_workloads_of_a_release(diagnosis_of):
         start_rollout(namespace, f"{name}-0")
     first, second = diagnosis_of(namespace)["findings"]
     assert outline(first["repairs"][0]) == ["helm rollback", *(f"delete {z}-0" for z in ZONES)]
+    # The new pod of the Deployment has another name, so only its rollout can be awaited.
+    steps = commands(first["repairs"][0])
+    assert steps[1].startswith("rollout status deployment/distributor ")
+    assert steps[-1].endswith(f"=Ready --timeout=10m pod {ZONES[0]}-0 {ZONES[1]}-0")
     assert "rollback" not in str(second["repairs"])
     assert "above covers these pods" in second["advice"][0]
 

@@ -31,6 +31,12 @@ FROM_HOSTS = Path(__file__).parents[1] / "tools" / "diagnose" / "states"
 WORKLOAD = WorkloadFacts(resource="statefulset/n", container="app", replicas=1)
 SERVERS = replace(WORKLOAD, is_server=True)
 VOLATILE = replace(SERVERS, volatile_data="the emptyDir volume data")
+DELETION = [
+    "delete pod n-0 --wait=false",
+    "(while terminating=$(kubectl -n prod get pod n-0 --ignore-not-found"
+    " '--output=jsonpath={..deletionTimestamp}') || exit;"
+    ' [ -n "$terminating" ]; do sleep 1; done)',
+]
 
 
 @pytest.mark.parametrize("path", SAVED, ids=lambda path: path.stem)
@@ -99,6 +105,7 @@ def test_every_repair_becomes_kubectl_without_a_shell_or_is_manual():
             step for repair in repairs for step in repair.steps if step.action != "manual"
         ):
             command = step.command.removeprefix("(for try in $(seq 200); do ")
+            command = command.removeprefix("(while terminating=$(")
             assert command.startswith("kubectl -n prod "), path
             verb, *arguments = shlex.split(command)[3:]
             verbs.add(verb)
@@ -106,7 +113,7 @@ def test_every_repair_becomes_kubectl_without_a_shell_or_is_manual():
                 assert arguments[3] == json.loads(path.read_text())["product"], path
                 assert "//127.0.0.1:" in step.command, path
                 assert not arguments[-1].startswith("@"), path
-    assert verbs == {"exec", "scale", "delete", "create"}
+    assert verbs == {"exec", "scale", "delete", "get", "create"}
 
 
 def test_join_service_of_a_split_cluster_gets_no_repair():
@@ -163,16 +170,16 @@ def test_start_is_impossible_if_the_data_is_lost_or_the_pod_runs(name, workload)
 
 
 @pytest.mark.parametrize(
-    ("workload", "command", "risk"),
+    ("workload", "expected", "risk"),
     [
-        (WORKLOAD, "delete pod n-0", "loses what is not on a persistent volume"),
-        (VOLATILE, "delete pod n-0", "loses its Raft data"),
-        (replace(WORKLOAD, resource="pod/n-0"), "manual", "loses what"),
+        (WORKLOAD, DELETION, "loses what is not on a persistent volume"),
+        (VOLATILE, DELETION, "loses its Raft data"),
+        (replace(WORKLOAD, resource="pod/n-0"), ["manual"], "loses what"),
     ],
 )
-def test_restart_deletes_only_a_pod_that_returns_and_says_what_is_lost(workload, command, risk):
+def test_restart_deletes_only_a_pod_that_returns_and_says_what_is_lost(workload, expected, risk):
     kubectl, nodes = kubectl_for(workload)
-    assert commands(kubectl.restart(nodes["n-0"])) == [command]
+    assert commands(kubectl.restart(nodes["n-0"])) == expected
     assert risk in " ".join(kubectl.risks)
 
 

@@ -32,11 +32,36 @@ def resume_rollout(objects: NamespaceFacts, workload: WorkloadFacts) -> str:
     return patch(objects, workload, {"updateStrategy": strategy})
 
 
-def delete_when_safe(objects: NamespaceFacts, workload: WorkloadFacts, pod: str) -> str:
-    """Return the command that deletes a server's pod once the others form a quorum."""
+def start_deletion(objects: NamespaceFacts, *which: str) -> str:
+    """Return the command that deletes pods without waiting. `wait_for_deletion` must follow it.
+
+    kubectl's own wait can hang: if a StatefulSet replaces a pod at once, kubectl may wait for the
+    new pod to be deleted. Source: kubernetes/kubernetes#135562.
+    """
+    return objects.kubectl("delete", "pod", *which, "--wait=false")
+
+
+def wait_for_deletion(objects: NamespaceFacts, pods: Sequence[str]) -> str:
+    """Return the command that waits until no pod with one of these names is terminating.
+
+    It has no time limit, because an ingester's grace period can be longer than `WAIT`.
+    """
+    output = "--output=jsonpath={..deletionTimestamp}"
+    query = objects.kubectl("get", "pod", *pods, "--ignore-not-found", output)
+    return f'(while terminating=$({query}) || exit; [ -n "$terminating" ]; do sleep 1; done)'
+
+
+def delete_pods(objects: NamespaceFacts, pods: Sequence[str]) -> list[str]:
+    """Return the commands that delete pods, and wait until they are gone."""
+    return [start_deletion(objects, *pods), wait_for_deletion(objects, pods)]
+
+
+def delete_when_safe(objects: NamespaceFacts, workload: WorkloadFacts, pod: str) -> list[str]:
+    """Return the commands that delete a server's pod once the others form a quorum."""
     target = f"k8s:{objects.name}/{workload.name}"
     gate = "swimnomad", "cluster", "status", "--attach", target, "--safe-to-stop", pod
-    return f"{shlex.join([*gate, '--wait', WAIT])} && {objects.kubectl('delete', 'pod', pod)}"
+    deletion, wait = delete_pods(objects, [pod])
+    return [f"{shlex.join([*gate, '--wait', WAIT])} && {deletion}", wait]
 
 
 def wait_for_pods(

@@ -176,6 +176,11 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
         return self.kind in ("statefulset", "deployment", "daemonset")
 
     @property
+    def keeps_pod_names(self) -> bool:
+        """Whether a new pod has the name of the pod that it replaces."""
+        return self.kind == "statefulset"
+
+    @property
     def policy(self) -> UpdatePolicy:
         """How it replaces its pods, or else the policy that guarantees the least."""
         return self.updates or UpdatePolicy()

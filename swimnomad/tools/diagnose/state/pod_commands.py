@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from swimnomad.base.prose import abbreviated
 from swimnomad.clusters.kubernetes import command_lines, controllers
@@ -15,6 +15,7 @@ from swimnomad.tools.diagnose.state.model.rollout import Rollout
 from swimnomad.tools.diagnose.state.wording import manual
 
 _STARTED = "jsonpath={.status.phase}=Running"
+_READY = "condition=Ready"
 
 
 def flush_instruction(product: Product) -> str:
@@ -81,21 +82,36 @@ class PodCommands:
         is_automatic = controllers.is_automatic(state.current(workload).policy)
         for group in groups:
             yield from self._delete(group, is_automatic=is_automatic)
-            earlier, state = sorted(state.starting), state.with_repaired(group)
+            earlier, state = state.starting, state.with_repaired(group)
             if state.starting:
-                commands = command_lines.wait_for_pods(self._objects, group, _STARTED)
-                yield from _run(group[0], *commands)
+                yield from self._wait_for_new_pods(workload, group, _STARTED)
                 continue
             if is_automatic:
                 yield from self._wait_for_rollout(workload)
             else:
-                yield from _run(group[0], *command_lines.wait_for_pods(self._objects, group))
-            if earlier:
-                yield from _run(earlier[0], command_lines.wait_for_state(self._objects, earlier))
+                yield from self._wait_for_new_pods(workload, group, _READY)
+            yield from self._wait_until_ready(earlier)
+
+    def _wait_for_new_pods(
+        self, workload: WorkloadFacts, pods: Sequence[str], condition: str
+    ) -> Steps:
+        """Wait until the replacements of deleted pods meet a condition of `kubectl wait`."""
+        if workload.keeps_pod_names:
+            yield from _run(pods[0], *command_lines.wait_for_pods(self._objects, pods, condition))
+        else:
+            state = "ready" if condition == _READY else "running"
+            text = f"Wait until its new pods are {state}. They have new names."
+            yield manual(workload.name, text)
+
+    def _wait_until_ready(self, replaced: Collection[str]) -> Steps:
+        """Wait for those of some replaced pods that still exist under their names."""
+        pods = self._rollout.select(replaced)
+        if names := [pod.name for pod in pods if self._objects.workload_of(pod).keeps_pod_names]:
+            yield from _run(names[0], command_lines.wait_for_state(self._objects, names))
 
     def _delete(self, pods: Sequence[str], *, is_automatic: bool) -> Steps:
         if not is_automatic:
-            yield from _run(pods[0], self._objects.kubectl("delete", "pod", *pods))
+            yield from _run(pods[0], *command_lines.delete_pods(self._objects, pods))
             return
         # The controller may have replaced a pod already, and its successor must stay.
         for pod in self._rollout.select(pods):
@@ -103,7 +119,8 @@ class PodCommands:
             if pod.revision:
                 revision = f"--selector=controller-revision-hash={pod.revision}"
                 which = [f"--field-selector=metadata.name={pod.name}", revision]
-            yield from _run(pod.name, self._objects.kubectl("delete", "pod", *which))
+            yield from _run(pod.name, command_lines.start_deletion(self._objects, *which))
+        yield from _run(pods[0], command_lines.wait_for_deletion(self._objects, pods))
 
     def replace_running(
         self, workload: WorkloadFacts, pods: Sequence[str], *, is_gated: bool
@@ -118,13 +135,13 @@ class PodCommands:
             return
         for pod in pods:
             if is_gated:
-                yield from _run(pod, command_lines.delete_when_safe(objects, workload, pod))
+                yield from _run(pod, *command_lines.delete_when_safe(objects, workload, pod))
             else:
-                yield from _run(pod, objects.kubectl("delete", "pod", pod))
+                yield from _run(pod, *command_lines.delete_pods(objects, [pod]))
             # Without a quorum, a server may be ready only once the others have the change too.
             needs_others = workload.is_server and not self._rollout.has_quorum
-            condition = _STARTED if needs_others else "condition=Ready"
-            yield from _run(pod, *command_lines.wait_for_pods(objects, [pod], condition))
+            condition = _STARTED if needs_others else _READY
+            yield from self._wait_for_new_pods(workload, [pod], condition)
 
     def resize(self, change: RaiseMemory) -> Steps:
         """Raise the limit of each broken pod, and wait until its container has started again."""

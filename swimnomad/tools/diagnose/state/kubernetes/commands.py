@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Sequence
 from urllib.parse import urlencode, urlsplit
 
-from swimnomad.clusters.kubernetes.command_lines import drift_advice
+from swimnomad.clusters.kubernetes.command_lines import delete_pods, drift_advice
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, WorkloadFacts
 from swimnomad.tools.diagnose.findings import RepairStep
 from swimnomad.tools.diagnose.state.commands import (
@@ -128,7 +128,8 @@ class Kubectl(Shell):
             if workload.needs_flush:
                 yield manual(pod.name, f"First {flush_instruction(self.cluster.product)}.")
             self._note_replacement(node)
-            yield kubectl_step(self._objects, pod.name, "delete", "pod", pod.name)
+            for command in delete_pods(self._objects, [pod.name]):
+                yield RepairStep(pod.name, "run", command=command)
         else:
             text = "Restart it. If its pod is deleted, nothing may create it again."
             yield self.by_hand(node, text)

@@ -182,7 +182,7 @@ class ResumeRollout(Action):
 
 @dataclass(frozen=True)
 class ReplaceBroken(Action):
-    """Deletes the pods of a StatefulSet that are down for lack of the change."""
+    """Deletes the pods that are down for lack of the change, if no controller replaces them."""
 
     pods: tuple[str, ...]
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Collection, Mapping
+from itertools import permutations
 from typing import TYPE_CHECKING
 
 from rich.live import Live
@@ -37,6 +38,7 @@ from swimnomad.scenario.facts.events import (
     RunClosed,
     RunStarted,
     StartedConverged,
+    StepEnded,
     StepStarted,
 )
 from swimnomad.scenario.results.check_text import check_lines
@@ -85,7 +87,7 @@ class Narrator:
         self._has_failed = False
         """Whether a step has failed, which ends the run."""
         self._latest = 0.0
-        """Timestamp of the last line printed."""
+        """Time of the last line printed, or of the end of a step if that is later."""
         self._lives: dict[str, Life] = {}
         self._regions: set[str] = set()
         self._urls: dict[str, str] = {}
@@ -104,6 +106,8 @@ class Narrator:
                 self._live.stop()
             case StepStarted(now, word, text):
                 self._show_step(now, word, text)
+            case StepEnded(now):
+                self._latest = max(now, self._latest)
             case StepDone(time=now, text=text):
                 self._is_in_step = False
                 # The nodes behind a target such as `leader` are known only now.
@@ -194,8 +198,8 @@ class Narrator:
         self._counts[subject, seen] += 1
         running = [node for node, life in self._lives.items() if life == "running"]
         if before is None:  # While nodes join, only the end of it is worth a line.
-            counts = (self._counts[node, "alive"] for node in running)
-            if seen == "alive" and all(count >= len(running) - 1 for count in counts):
+            is_relevant = seen == "alive" and observer in running and subject in running
+            if is_relevant and self._see_each_other(running):
                 self._print(now, f"{all_of(len(running), 'node')} see each other as alive")
             return
         self._counts[subject, before] -= 1
@@ -204,6 +208,16 @@ class Narrator:
             self._print(now, f"{observer} sees {subject} as {seen}")
         elif count >= peers:
             self._print(now, f"{all_of(count, 'peer')} see {subject} as {seen}")
+
+    def _see_each_other(self, nodes: Collection[str]) -> bool:
+        """Return whether each of these nodes lists all the others as alive."""
+        # The counts are quick to check, but include the views of paused and leaving nodes.
+        if any(self._counts[node, "alive"] < len(nodes) - 1 for node in nodes):
+            return False
+        return all(
+            self._views.get(observer, {}).get(subject) == "alive"
+            for observer, subject in permutations(nodes, 2)
+        )
 
     def _print(self, now: float, text: str, style: str = "") -> None:
         # Real agents report with different delays, and a finished step has its start time.

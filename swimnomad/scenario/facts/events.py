@@ -125,6 +125,12 @@ class StepStarted(RunEvent, frozen=True):
     text: str
 
 
+class StepEnded(RunEvent, frozen=True):
+    """A step has ended. `StepDone` follows, and has the time of the step's start."""
+
+    time: float
+
+
 class RaftViewChanged(RunEvent, frozen=True):
     """A server's leader or peers changed. `view` is None if it has stopped responding."""
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from typing import NoReturn
 
 from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone
-from swimnomad.scenario.facts.events import CheckDecided, CheckResult
+from swimnomad.scenario.facts.events import CheckDecided, CheckResult, StepEnded
 from swimnomad.scenario.facts.faults import Fault, MembersChanged
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.steps.base.keywords import word_of
@@ -55,6 +55,7 @@ class StepLog:
         if step.args.is_ended_by(HealStep) and name not in self._lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
         members = tuple(node for node in hit if node not in self._facts.clients.lives)
+        self._stream.emit(StepEnded(self._backend.now))
         self._stream.emit(StepDone(start, name, step.word, step.text(hit), members, end))
         self.report_faults()
 

@@ -90,6 +90,19 @@ def test_step_with_a_selector_names_its_nodes_when_done(swimnomad: CommandLine) 
     assert lines[place + 1] == f"done: pause {leader}"
 
 
+def test_leave_during_the_joins_is_done_after_its_propagation_delay(swimnomad, tmp_path) -> None:
+    file = tmp_path / "early.yaml"
+    file.write_text(
+        "cluster: {product: serf-library, nodes: 4}\n"
+        "network: {latency: 60ms}\n"
+        "steps: [{at: 100ms, leave: random}]\n"
+        "duration: 5s\n"
+    )
+    lines = swimnomad("run", str(file), "--narrate").out.splitlines()
+    assert "  1.10 s  done: stop node-1 gracefully" in lines
+    assert sum("see each other as alive" in line for line in lines) == 1
+
+
 def test_every_built_in_step_can_be_described_before_it_runs() -> None:
     for file in library_folder().glob("*.yaml"):
         assert all(step.planned_text() for step in load_scenario(file).steps), file

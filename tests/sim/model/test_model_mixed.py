@@ -44,6 +44,18 @@ def test_mixed_scenario_does_not_differ_from_sim(seed) -> None:
 
 
 @pytest.mark.slow
+def test_leave_during_a_join_is_taken_for_a_crash_as_on_sim() -> None:
+    text = """
+        cluster: {product: serf-library, nodes: 4, start: empty}
+        network: {latency: 60ms}
+        steps: [{after: 100ms, leave: node-3}]
+        duration: 10s
+    """
+    for on in ("sim", "model"):
+        assert run_on(on, text, 1).leave_failure_events == 3, on
+
+
+@pytest.mark.slow
 def test_clock_just_before_a_whole_second_does_not_repeat_the_sample_of_the_ring() -> None:
     # The run stops at 4.999999999999983 s, where the sample of 5 s is already due.
     text = """

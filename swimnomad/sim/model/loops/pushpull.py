@@ -117,6 +117,7 @@ def send_request(
             count_bytes(pool, caller, peer, state_bytes(pool, caller))
         event = schedule_input(pool, arrival, PUSH_PULL, caller, peer)
         event.boot, event.value, event.deadline = pool.members[caller].boot, purpose, deadline
+        event.target = pool.members[caller].leave_phase
 
 
 @loop
@@ -142,7 +143,7 @@ def on_request(pool: Pool, request: Event) -> None:
         timeout = tuning_of(pool, caller).probe_timeout
         is_slow = request.value == PERIODIC and 2 * (response - state.now) > timeout
         is_mutual = is_read and pulled <= settings.records_max
-        exchange(pool, caller, peer, request.value, is_mutual, response if is_slow else state.now)
+        exchange(pool, request, is_mutual, response if is_slow else state.now)
 
 
 @loop
@@ -199,13 +200,12 @@ def random_failed_member(pool: Pool, observer: int) -> int:
 
 
 @loop
-def exchange(
-    pool: Pool, caller: int, peer: int, purpose: int, is_mutual: bool, arrival: float
-) -> None:
+def exchange(pool: Pool, request: Event, is_mutual: bool, arrival: float) -> None:
     """Merge the caller's state into the peer's and, if it `is_mutual`, the other way.
 
     The views of subjects are merged at `arrival`, and all else at once.
     """
+    caller, peer, purpose = request.sender, request.member, request.value
     if is_mutual:
         pool.members[caller].has_joined |= purpose == JOINS_SEED
         if purpose == REJOINS:
@@ -226,7 +226,7 @@ def exchange(
             if is_mutual:
                 share_user_event(pool, peer, caller, slot)
         elif pool.subjects[slot].is_used:
-            exchange_views(pool, caller, peer, slot, is_mutual, arrival)
+            exchange_views(pool, request, slot, is_mutual, arrival)
     share_roster(pool, caller, peer)
     if is_mutual:
         share_roster(pool, peer, caller)
@@ -259,20 +259,30 @@ def skip_old_events(pool: Pool, member: int, sender: int) -> None:
 
 
 @loop
-def exchange_views(
-    pool: Pool, caller: int, peer: int, slot: int, is_mutual: bool, arrival: float
-) -> None:
+def exchange_views(pool: Pool, request: Event, slot: int, is_mutual: bool, arrival: float) -> None:
     """Merge two views of a member. Each side sends the view that it had before the exchange."""
+    caller, peer = request.sender, request.member
     sent_rank, rank = view_of(pool, caller, slot).rank, view_of(pool, peer, slot).rank
     sent_status, status = cell_of(pool, caller, slot).status, cell_of(pool, peer, slot).status
     sent_ltime = ltime_of(intent_of(pool, caller, slot))
     ltime = ltime_of(intent_of(pool, peer, slot))
+    if slot == pool.peers[caller].slot and predates_leave(pool, request):
+        sent_rank, sent_status, sent_ltime = sent_rank & ~STATE | ALIVE, LISTED_ALIVE, 0
     is_same = sent_rank == rank and sent_ltime == ltime and sent_status == status
     if is_same and status == LISTED_ALIVE and rank & STATE == ALIVE:
         return
     send_view(pool, arrival, peer, slot, sent_rank, sent_status, sent_ltime)
     if is_mutual:
         send_view(pool, arrival, caller, slot, rank, status, ltime)
+
+
+@loop
+def predates_leave(pool: Pool, request: Event) -> bool:
+    """Return whether the caller has started to leave since it sent a request.
+
+    Such a request still has the caller as alive, and may be the first that the peer hears of it.
+    """
+    return request.target == NOT_LEAVING and pool.members[request.sender].leave_phase != NOT_LEAVING
 
 
 @loop

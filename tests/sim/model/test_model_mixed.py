@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from statistics import median
+
 import pytest
 from msgspec.structs import replace
 
@@ -53,6 +55,21 @@ def test_leave_during_a_join_is_taken_for_a_crash_as_on_sim() -> None:
     """
     for on in ("sim", "model"):
         assert run_on(on, text, 1).leave_failure_events == 3, on
+
+
+@pytest.mark.slow
+def test_resumed_node_relays_an_intent_that_arrived_after_an_expired_push_pull() -> None:
+    text = """
+        cluster: {product: serf-library, nodes: 6, start: converged,
+                  overrides: {push_pull_interval: 1s, tcp_timeout: 2s}}
+        steps:
+          - {at: 1s, pause: {target: node-5, for: 25s}}
+          - {at: 15s, restart: node-1}
+        duration: 40s
+    """
+    for on in ("sim", "model"):
+        drain_times = [run_on(on, text, seed).queues.intents.drained_s for seed in range(10)]
+        assert median(drain_times) == pytest.approx(11.5, abs=1), on
 
 
 @pytest.mark.slow

@@ -268,12 +268,27 @@ def exchange_views(pool: Pool, request: Event, slot: int, is_mutual: bool, arriv
     ltime = ltime_of(intent_of(pool, peer, slot))
     if slot == pool.peers[caller].slot and predates_leave(pool, request):
         sent_rank, sent_status, sent_ltime = sent_rank & ~STATE | ALIVE, LISTED_ALIVE, 0
+    elif not is_mutual and predates_view(pool, request, slot):
+        return
     is_same = sent_rank == rank and sent_ltime == ltime and sent_status == status
     if is_same and status == LISTED_ALIVE and rank & STATE == ALIVE:
         return
     send_view(pool, arrival, peer, slot, sent_rank, sent_status, sent_ltime)
     if is_mutual:
         send_view(pool, arrival, caller, slot, rank, status, ltime)
+
+
+@loop
+def predates_view(pool: Pool, request: Event, slot: int) -> bool:
+    """Return whether the caller's view of a member has changed since it sent a request.
+
+    The earlier view is not stored. If the request has waited for a paused member, the new one would
+    overtake the gossip that has waited too, which the member would then not pass on.
+    """
+    # A restart brings a new join intent, even if the member keeps its incarnation.
+    started = pool.members[pool.subjects[slot].number].started
+    changed = max(cell_of(pool, request.sender, slot).since, started)
+    return changed + tuning_of(pool, request.sender).tcp_timeout > request.deadline
 
 
 @loop

@@ -101,6 +101,14 @@ class CaptureFile:
             raise _Cut
         return data
 
+    def _headers(self, size: int) -> Iterator[bytes]:
+        """Yield the first bytes of each record. The caller reads the rest of the record."""
+        # `peek` could find the end of the file too, but copies the whole buffer each time.
+        while data := self._file.read(size):
+            if len(data) < size:
+                raise _Cut
+            yield data
+
     def _frame(self, interface: int, ticks: int, data: bytes) -> Frame:
         if interface >= len(self._interfaces):
             raise ValueError(f"interface {interface} is not described")
@@ -121,18 +129,17 @@ class CaptureFile:
         # The upper bits of the field say whether frames end with a checksum.
         self._interfaces = [_Interface(header.linktype & 0xFFFF, ticks_per_second)]
         layout = struct.Struct(record.__hdr_fmt__)
-        while self._file.peek(1):
-            seconds, ticks, size, *_ = layout.unpack(self._read(layout.size))
+        for data in self._headers(layout.size):
+            seconds, ticks, size, *_ = layout.unpack(data)
             yield self._frame(0, seconds * ticks_per_second + ticks, self._read(size))
 
     def _pcapng(self) -> Iterator[Frame | NodeName]:
         order = "<"
-        while self._file.peek(1):
-            data = self._read(12)
-            if data.startswith(_SECTION):
-                order = ">" if int.from_bytes(data[8:]) == pcapng.BYTE_ORDER_MAGIC else "<"
-            kind, size = struct.unpack_from(f"{order}II", data)
-            data += self._read(size - len(data))
+        for head in self._headers(12):
+            if head.startswith(_SECTION):
+                order = ">" if int.from_bytes(head[8:]) == pcapng.BYTE_ORDER_MAGIC else "<"
+            kind, size = struct.unpack_from(f"{order}II", head)
+            data = head + self._read(size - len(head))
             if data[-4:] != data[4:8]:
                 raise ValueError("the two lengths of a block differ")
             if kind in _BLOCKS:

@@ -83,11 +83,12 @@ test-attach: $(DEV)
 
 test-needed: test-slow test-smoke test-real-time test-long  ## what `make test` can skip
 
-# The tests' locked FastAPI needs a newer Starlette, so it is replaced with a release of the same age.
+# The tests' locked FastAPI needs a newer Starlette, so it is replaced with an older release. Still
+# older ones call a function that is deprecated since Python 3.14, which fails the tests.
 test-oldest:  ## `make test test-integration` with each dependency at its lower bound
 	$(MAKE) setup VENV=build/oldest
 	sed -n '/^dependencies/,/^]/s/^ *"\([^>]*\)>=\([^,"]*\).*/\1==\2/p' pyproject.toml \
-	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts fastapi==0.116.1
+	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts fastapi==0.118.3
 	$(MAKE) test test-integration VENV=build/oldest
 
 test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes

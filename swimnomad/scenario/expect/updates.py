@@ -183,7 +183,8 @@ class RingCheck(CheckKind):
 class UnhealthyEntriesCheck(RingCheck, tag="unhealthy-entries"):
     """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
 
-    An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old.
+    An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old. While
+    no node has a quorum, it is also unhealthy once its node has been down for that long.
     """
 
     SHORT: ClassVar[str] = "max"
@@ -208,7 +209,7 @@ class UnhealthyEntriesCheck(RingCheck, tag="unhealthy-entries"):
 
     def measured(self) -> str:
         episodes, now = self._episodes(), self.scene.backend.now
-        texts = [f"{one.node} was unhealthy on {extent_text(one, now)}" for one in episodes]
+        texts = [f"{one.node} was unhealthy {extent_text(one, now)}" for one in episodes]
         return some(texts, "; ") or "no ring entry was unhealthy"
 
 
@@ -216,6 +217,7 @@ class RingQuorumCheck(RingCheck, tag="ring-quorum"):
     """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a quorum.
 
     An entry does not count if it is unhealthy, or if its node is down, paused or partitioned away.
+    The check also fails while no node serves requests, as when all nodes are down.
     """
 
     SHORT: ClassVar[str] = "requests"
@@ -234,22 +236,27 @@ class RingQuorumCheck(RingCheck, tag="ring-quorum"):
 
     def judge(self) -> Judgement:
         count = sum(map(len, self._losses().values()))
-        return Judgement(not count, looked=self.scene.facts.ring.had_quorum, count=count)
+        looked = bool(count) or self.scene.facts.ring.had_quorum
+        return Judgement(not count, looked=looked, count=count)
 
     def without_data(self) -> str:
         return "the ring never had a quorum; it needs more nodes, or a lower `replication_factor`"
 
     def measured(self) -> str:
         losses, now = self._losses(), self.scene.backend.now
-        return "; ".join(loss_texts(losses, now)) or f"{listed(list(losses))} always had a quorum"
+        texts = list(loss_texts(losses, now))
+        if not self.scene.facts.ring.had_quorum:
+            texts.append(self.without_data())
+        return "; ".join(texts) or f"{listed(list(losses))} always had a quorum"
 
 
 def extent_text(episode: UnhealthyEpisode | QuorumLoss, now: float) -> str:
-    """Say on how many nodes something was wrong, and when: `9 nodes for 35 s from 70 s`."""
-    nodes, start = plural(episode.peers, "node"), show_seconds(episode.start)
+    """Say on how many nodes something was wrong, and when: `on 9 nodes for 35 s from 70 s`."""
+    nodes = f"on {plural(episode.peers, 'node')} " if episode.peers else ""
+    start = show_seconds(episode.start)
     if episode.end is None:
-        return f"{nodes} from {start} to the end"
-    return f"{nodes} for {show_seconds(episode.length(now))} from {start}"
+        return f"{nodes}from {start} to the end"
+    return f"{nodes}for {show_seconds(episode.length(now))} from {start}"
 
 
 def loss_texts(losses: Mapping[Request, list[QuorumLoss]], now: float) -> Iterator[str]:
@@ -267,4 +274,4 @@ def _loss_text(requests: str, losses: list[QuorumLoss], now: float) -> str:
     longest = max(losses, key=lambda one: one.length(now))
     cause = f"without {some(longest.failing)}" if longest.failing else "with too few entries"
     others = f", and {plural(len(losses) - 1, 'more time')}" if losses[1:] else ""
-    return f"{cause}, {requests} had no quorum on {extent_text(longest, now)}{others}"
+    return f"{cause}, {requests} had no quorum {extent_text(longest, now)}{others}"

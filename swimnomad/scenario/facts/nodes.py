@@ -193,6 +193,8 @@ class NodeTable:
         """The latest lost vote on each name."""
         self.peak_count = 0
         """The largest `count` so far, plus the replaced nodes that were still running then."""
+        self._all_down_for = 0.0
+        self._all_down_since: float | None = None
         self._overlapping: set[str] = set()
         self._was_one_pool = False
 
@@ -226,6 +228,11 @@ class NodeTable:
     def current(self) -> list[str]:
         """The nodes that have not been replaced, in order of first boot."""
         return [name for name in self.lives if name not in self.successors]
+
+    def all_down_time(self, now: float) -> float:
+        """Return the total seconds in which every node was stopped or paused."""
+        since = self._all_down_since
+        return self._all_down_for + (0.0 if since is None else now - since)
 
     def with_life(self, life: Life) -> NodeSet:
         """Return the members whose process is in this state."""
@@ -350,6 +357,8 @@ class NodeTable:
         node = NodeSet(self.numbering, 1 << self.numbering.add(name))
         put(self._by_life, before, self.with_life(before) - node)
         put(self._by_life, event.life, self.with_life(event.life) | node)
+        self._all_down_for = self.all_down_time(event.time)
+        self._all_down_since = None if self.with_life("running") else event.time
         if change.is_start:
             self.boot_count += 1
             put(self.boots, name, self.boot_count)

@@ -2,8 +2,8 @@
 
 Every running node has its own copy of the ring, and would route requests by it. An entry is of no
 use to a node if its last heartbeat is too old, or if its owner is down, paused or partitioned from
-that node. A node counts from the first time that its copy allows all requests, as a readiness probe
-would ensure.
+that node. A node is ready from the first time that its copy allows all requests, as a readiness
+probe would ensure. Only ready nodes get requests, so all requests fail while no node is ready.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 SAMPLE_INTERVAL = 1.0
 """Timestamps are whole seconds, so an entry can turn unhealthy only at a whole second."""
+START_TIME = 10.0
+"""Seconds from the start of a run within which an empty ring must reach its first quorum."""
 
 
 class RingView(NamedTuple):
@@ -48,7 +50,7 @@ class RingSampled(RunEvent, frozen=True):
 
 @dataclass(eq=False)
 class Episode:
-    """A time in which something was wrong on at least one node."""
+    """A time in which something was wrong with the ring."""
 
     start: float
     end: float | None = None
@@ -94,6 +96,8 @@ class Ring:
         self._sample: RingSampled | None = None
         self._sampled = self._ready = nodes.numbering.none()
         """The nodes whose present process is in that sample, and those that have had a quorum."""
+        self._entries = nodes.numbering.none()
+        """The nodes that any copy has ever listed."""
         self._open: dict[str, UnhealthyEpisode] = {}
         self._zones: dict[str, NodeSet] = {}
         self._zoned_count = 0
@@ -121,7 +125,8 @@ class Ring:
     def _judge(self, event: RingSampled, now: float) -> None:
         """Update the episodes from the latest copies, and the processes and faults of now."""
         numbering, self.may_recover = self._nodes.numbering, False
-        counted = self._sampled & self._nodes.with_life("running")
+        running = self._nodes.with_life("running")
+        counted = self._sampled & running
         sides = list(self._sides(now))
         by_entries: Counter[NodeSet] = Counter()
         lacking: dict[Request, list[tuple[int, NodeSet]]] = {"writes": [], "reads": []}
@@ -129,6 +134,7 @@ class Ring:
             everyone, listed, unhealthy = (NodeSet(numbering, bits) for bits in view)
             if not (everyone := everyone & counted):
                 continue
+            self._entries |= listed
             by_entries[unhealthy] += len(everyone)
             for side, reachable in sides:
                 if not (observers := everyone & side):
@@ -140,9 +146,25 @@ class Ring:
                     self._ready, self.had_quorum = self._ready | observers, True
                 for request in requests if (count := len(observers & self._ready)) else ():
                     lacking[request].append((count, failing))
+        is_starting = bool(running) and not self.had_quorum and now < START_TIME
+        if not (self._ready & counted or is_starting):
+            stopped = numbering.set_of(self._nodes.current) - running
+            lacking = {request: [(self._nodes.count, stopped)] for request in lacking}
+            by_entries.setdefault(self._timed_out(event.settings, now), 0)
         self._note_unhealthy(by_entries, now)
         for request, groups in lacking.items():
             _note_loss(self.losses[request], groups, now)
+
+    def _timed_out(self, settings: RingSettings, now: float) -> NodeSet:
+        """Return the entries whose owners have been down for so long that no copy can be fresh."""
+        down = self._nodes.numbering.set_of(
+            name
+            for name, fault in self._faults.of_process.items()
+            if now - fault.start >= settings.heartbeat_timeout and name in self._nodes.lives
+        )
+        if settings.unregister_on_shutdown:
+            down -= self._nodes.with_life("left")
+        return down & self._entries
 
     def _sides(self, now: float) -> Iterator[tuple[NodeSet, NodeSet]]:
         """Yield the groups that partitions have formed, each with the nodes that it can reach."""
@@ -151,7 +173,12 @@ class Ring:
         for fault in self._faults.since(now):
             if fault.end > now and fault.nodes is not None and fault.other_side is not None:
                 one, other = set_of(fault.nodes), set_of(fault.other_side)
-                parts = ((one, other), (other, one), (running - one - other, one & other))
+                parts = (
+                    (one - other, other),
+                    (other - one, one),
+                    (one & other, one | other),
+                    (running - one - other, self._nodes.numbering.none()),
+                )
                 sides = [
                     (side & part, reachable - cut_off)
                     for side, reachable in sides
@@ -182,7 +209,10 @@ class Ring:
         for entries, count in by_entries.items():
             peers.update(dict.fromkeys(entries, count))
         for name in self._open.keys() - peers.keys():
-            self._open.pop(name).end = now
+            episode = self._open.pop(name)
+            episode.end = now
+            if episode.start == now:  # It was only a state between simultaneous actions.
+                self.unhealthy.remove(episode)
         for name, count in peers.items():
             if name not in self._open:
                 is_running = self._nodes.lives[name] == "running"
@@ -193,12 +223,12 @@ class Ring:
 
 def _note_loss(losses: list[QuorumLoss], groups: list[tuple[int, NodeSet]], now: float) -> None:
     """Extend, start or end a loss. Each group is a number of nodes, and the entries they lack."""
+    if losses and losses[-1].start == now:  # It was only a state between simultaneous actions.
+        losses.pop()
     is_open = bool(losses) and losses[-1].end is None
     if groups:
         if not is_open:
             losses.append(QuorumLoss(now, failing=tuple(max(groups, key=lambda one: one[0])[1])))
         losses[-1].peers = max(losses[-1].peers, sum(count for count, _ in groups))
-    elif is_open and losses[-1].start == now:  # Steps at the same time have replaced a node.
-        losses.pop()
     elif is_open:
         losses[-1].end = now

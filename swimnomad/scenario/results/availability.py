@@ -28,6 +28,12 @@ def was_unavailable(result: Result) -> bool:
     return _has_notable_outage(result) or bool(result.leader_changes or result.leaderless_s)
 
 
+def all_down(run: ObservedRun) -> Clauses:
+    """Say for how long no node was running. With Raft, the time without a leader includes that."""
+    if run.result.all_down_s and run.result.leaderless_s is None:
+        yield Topic.ALL_DOWN, f"no node was running for {show_seconds(run.result.all_down_s)}"
+
+
 def leaders(run: ObservedRun) -> Clauses:
     """Describe the leadership of each region."""
     regions = run.facts.leadership.regions

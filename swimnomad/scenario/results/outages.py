@@ -38,6 +38,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         has_stalled |= bool(its) and _is_final(its[-1], min(workload.end, now), facts, now)
     result = replace(
         _with_write_outages(result, outages),
+        all_down_s=round(facts.nodes.all_down_time(now), 6) or None,
         lost_data=facts.history.lost_data,
         failed_members=len(facts.lists.tables.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),

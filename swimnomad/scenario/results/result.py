@@ -274,7 +274,7 @@ class RingEpisode(Value, frozen=True):
 
     Attributes:
         subject: The node of the entry, or `writes` or `reads`.
-        peers: The most nodes whose copies of the ring showed it at once.
+        peers: The most nodes that it affected at once.
         is_lower_bound: Whether it lasted until the end of the run.
     """
 
@@ -359,6 +359,7 @@ class Result(Value, frozen=True):
         unhealthy_periods: Every time in which a ring entry was unhealthy, in order of its start.
         ring_outages: Every time in which writes or reads had no quorum in the ring.
         ring_outage_is_lower_bound: Whether one of those lasted until the end of the run.
+        all_down_s: The total time in which no node was running; null if there was no such time.
     """
 
     scenario: str
@@ -587,6 +588,12 @@ class Result(Value, frozen=True):
     ] = None
     ring_outages: tuple[RingEpisode, ...] = ()
     ring_outage_is_lower_bound: bool = False
+    all_down_s: Annotated[
+        float | None,
+        Figure(
+            "all nodes down", Quantity.TOTAL, "the time in which every node was stopped or paused"
+        ),
+    ] = None
 
     @property
     def outcome(self) -> Outcome:

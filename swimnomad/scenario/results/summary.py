@@ -36,6 +36,7 @@ SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)
 """Checks whose failure is worse than any outage."""
 WRITERS = (
     application.tests,
+    availability.all_down,
     availability.writes,
     availability.leaders,
     availability.causes,

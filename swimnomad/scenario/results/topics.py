@@ -17,6 +17,7 @@ class Topic(IntEnum):
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
     RING_OUTAGE = auto()
+    ALL_DOWN = auto()
     FLAPS = auto()
     GROWING_BACKLOG = auto()
     MISSED_UPDATES = auto()
@@ -68,6 +69,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.NO_LEADER: "Leader",
     Topic.OUTAGE_LEADER: "Leader",
     Topic.CAUSE: "Outage cause",
+    Topic.ALL_DOWN: "Nodes",
     Topic.RING_OUTAGE: "Ring",
     Topic.UNHEALTHY_ENTRIES: "Ring",
     Topic.FLAPS: "Flaps",

@@ -47,9 +47,9 @@ def with_ring(result: Result, facts: Facts, now: float) -> Result:
         unhealthy_entries=len(ring.unhealthy),
         unhealthy_periods=tuple(episode(one, one.node) for one in ring.unhealthy),
     )
-    if not ring.had_quorum:
-        return result
     losses = [episode(one, request) for request, its in ring.losses.items() for one in its]
+    if not (losses or ring.had_quorum):
+        return result
     return replace(
         result,
         ring_outages=tuple(sorted(losses, key=lambda one: one.start_s)),
@@ -95,11 +95,11 @@ def ring(run: ObservedRun) -> Clauses:
     if facts.unhealthy:
         longest = max(facts.unhealthy, key=lambda one: one.length(now))
         names = list(dict.fromkeys(one.node for one in facts.unhealthy))
-        text = f"the ring entry of {longest.node} was unhealthy on {extent_text(longest, now)}"
+        text = f"the ring entry of {longest.node} was unhealthy {extent_text(longest, now)}"
         if names[1:]:
             text = (
                 f"the ring entries of {some_names(names)} were unhealthy, "
-                f"that of {longest.node} on {extent_text(longest, now)}"
+                f"that of {longest.node} {extent_text(longest, now)}"
             )
         elif facts.unhealthy[1:]:
             text += f", and {plural(len(facts.unhealthy) - 1, 'more time')}"

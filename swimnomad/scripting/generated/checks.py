@@ -152,6 +152,7 @@ class CheckBuilder:
         """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
 
         An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old.
+        While no node has a quorum, it is also unhealthy once its node has been down for that long.
         """
         return CheckSpec("unhealthy-entries", {"max": max, "of": of})
 
@@ -160,7 +161,7 @@ class CheckBuilder:
         quorum.
 
         An entry does not count if it is unhealthy, or if its node is down, paused or partitioned
-        away.
+        away. The check also fails while no node serves requests, as when all nodes are down.
         """
         return CheckSpec("ring-quorum", {"requests": requests})
 

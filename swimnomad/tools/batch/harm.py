@@ -150,13 +150,6 @@ def _write_outage(sample: Sample) -> str:
     return f"{clause}, with {count} outages of {total} in total per run"
 
 
-def _leaderless(sample: Sample) -> str:
-    if not sample.runs_with(measures.LEADERLESS):
-        return "no time without a leader was observed"
-    subject = "the longest time without a leader was"
-    return _median_and_worst(measures.LEADERLESS, sample, _ABOVE_ZERO, subject)
-
-
 def _count(name: str, noun: str, verb: str, sample: Sample) -> str:
     if not (runs := sample.runs_with(name)):
         return f"no {noun} {verb}"
@@ -204,6 +197,15 @@ def _grave(name: str, bad: str, good: str) -> Harm:
     return Harm(name, partial(_event, name, bad, good), is_grave=True)
 
 
+def _outage(name: str, subject: str, absent: str) -> Harm:
+    def describe(sample: Sample) -> str:
+        if not sample.runs_with(name):
+            return absent
+        return _median_and_worst(name, sample, _ABOVE_ZERO, subject)
+
+    return Harm(name, describe, tolerance=0.1, quoted=partial(_median, name, _ABOVE_ZERO))
+
+
 def _counted(name: str, noun: str, verb: str) -> Harm:
     return Harm(name, partial(_count, name, noun, verb), tolerance=0.1)
 
@@ -225,12 +227,17 @@ DAMAGES = (
         tolerance=0.1,
         quoted=partial(_median, measures.WRITE_OUTAGE, NOTABLE_OUTAGE),
     ),
-    Harm(
+    _outage(
         measures.LEADERLESS,
-        _leaderless,
-        tolerance=0.1,
-        quoted=partial(_median, measures.LEADERLESS, _ABOVE_ZERO),
+        "the longest time without a leader was",
+        "no time without a leader was observed",
     ),
+    _outage(
+        measures.RING_WRITE_OUTAGE,
+        "writes had no quorum in the ring for",
+        "no write outage was observed in the ring",
+    ),
+    _outage(measures.ALL_DOWN, "no node was running for", "some node was always running"),
     _counted(measures.CLIENTS_DOWN, "running client", "was marked down"),
     _counted(measures.HEALTHY_FLAPS, "healthy node", "was marked failed"),
 )

@@ -31,6 +31,7 @@ LOST_DATA, UNRECOVERED, UNCONVERGED = "lost_data", "not_recovered", "not_converg
 LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outage_total_s"
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
 CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
+RING_WRITE_OUTAGE, ALL_DOWN = "ring_write_outage_s", "all_down_s"
 MISTAKEN_LEAVES = "leaves_taken_for_crashes"
 FALSE_POSITIVE_RATE, UNKNOWN = "false_positives_per_node_hour", "unknown"
 """Names of the measures that summaries and charts use."""
@@ -306,7 +307,7 @@ MEASURES: Mapping[str, Measure] = {
 _DISPLAY_FIRST = (
     UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
-    *("ring_write_outage_s", "update_p99_s", "updates_missed", "queue_growth"),
+    *(RING_WRITE_OUTAGE, ALL_DOWN, "update_p99_s", "updates_missed", "queue_growth"),
     *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
     *(MISTAKEN_LEAVES, EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
 )

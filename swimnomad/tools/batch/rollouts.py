@@ -11,14 +11,17 @@ from swimnomad.scenario.results.result import Result
 
 
 def rollout_outcome(result: Result) -> Outcome:
-    """Return whether a run passed and kept its quorum or, without Raft or a ring, had no flap."""
+    """Return whether a run passed, always had a running node, and kept its quorum.
+
+    A cluster without Raft or a ring has no quorum, and must have no flap instead.
+    """
     if result.recovered is not None:
         is_harmed = not result.recovered
     elif result.ring_write_outage_s is not None:
         is_harmed = bool(result.ring_outages)
     else:
         is_harmed = result.flaps > 0
-    if is_harmed or result.lost_quorum or result.outcome == "failed":
+    if is_harmed or result.all_down_s or result.lost_quorum or result.outcome == "failed":
         return "failed"
     return "unknown" if _why_unknown(result) else "passed"
 

@@ -1,7 +1,7 @@
 """Finds the procedure that makes a rollout safe: what it waits for, a leave, and then settings.
 
-A rollout is safe if every run passes its checks, and keeps its quorum in Raft or in the hash ring.
-A cluster that has neither must have no flap.
+A rollout is safe if every run passes its checks, always has a running node, and keeps its quorum in
+Raft or in the hash ring. A cluster that has neither must have no flap.
 A procedure whose safety is unknown is searched like a safe one, but is never called safe.
 
 The outage does not fall steadily with the pause, so every pause is tried in turn. A candidate is

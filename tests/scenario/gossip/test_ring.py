@@ -5,7 +5,11 @@ import pytest
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.products.ring import ring_settings
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.batch.rollouts import rollout_outcome
+from swimnomad.tools.batch.runs_summary import harm_sentences
+from swimnomad.tools.batch.sample import sample_of
 from tests.scenario.gossip.test_updates import BOTH, outcomes, run
 
 QUICK = "heartbeat_period: 2s, heartbeat_timeout: 10s"
@@ -144,9 +148,57 @@ def test_ring_check_is_unknown_if_the_run_ends_before_an_entry_can_time_out():
     ]
 
 
-def test_ring_that_never_has_a_quorum_passes_no_check():
-    result = run("product: loki, nodes: 3, ring: 1", expect=["ring-quorum: "], more="duration: 5s")
-    assert (outcomes(result), rollout_outcome(result)) == (["unknown"], "unknown")
+@pytest.mark.parametrize(("seconds", "outcome"), [(5, "unknown"), (15, "failed")])
+def test_ring_that_never_has_a_quorum_passes_no_check(seconds, outcome):
+    cluster = "product: loki, nodes: 3, ring: 1"
+    result = run(cluster, expect=["ring-quorum: "], more=f"duration: {seconds}s")
+    assert (outcomes(result), rollout_outcome(result)) == ([outcome], outcome)
+    assert "a lower `replication_factor`" in result.checks[0].measured
+
+
+@BOTH
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_ring_is_down_while_all_nodes_are(fault, on):
+    step = f"at: 3s, {fault}: {{target: '*', for: 20s}}"
+    result = run(loki(), step, expect=["ring-quorum", "unhealthy-entries: 0"], on=on)
+    assert outcomes(result) == ["failed", "failed"]
+    assert 20 <= result.ring_write_outage_s == result.ring_read_outage_s <= 24
+    assert "writes and reads had no quorum on 4 nodes" in result.checks[0].measured
+    assert result.all_down_s == pytest.approx(20)
+
+
+@BOTH
+@pytest.mark.parametrize(("step", "outcome"), [("start: extra", "passed"), ("kill: '*'", "failed")])
+def test_ring_that_starts_empty_is_excused_only_while_it_forms(step, outcome, on):
+    text = f"cluster: {{{loki()}}}\nsteps: [{{{step}}}]\nexpect: [ring-quorum]\nduration: 30s"
+    result = run_scenario(load_text(text, on), 1, RunOptions(on=on, has_journal=False))
+    assert outcomes(result) == [outcome]
+
+
+@BOTH
+def test_ring_stays_down_if_the_restarted_nodes_never_get_a_quorum(on):
+    cluster = loki("zones: {a: 2, b: 2, c: 2}", f"{QUICK}, zone_awareness_enabled: true")
+    steps = "at: 3s, kill: '*'", "after: 2s, restart: a"
+    result = run(cluster, *steps, expect=["ring-quorum", "unhealthy-entries: 0"], on=on)
+    assert outcomes(result) == ["failed", "failed"]
+    assert result.ring_outage_is_lower_bound
+    assert {one.subject for one in result.unhealthy_periods} == {"b-1", "b-2", "c-1", "c-2"}
+
+
+@BOTH
+@pytest.mark.parametrize("product", ["loki", "memberlist", "consul"])
+def test_rollout_that_stops_all_nodes_at_once_is_unsafe(product, on):
+    steps = ["rollout: {batch: 3, how: leave}"] if on == "sim" else ["leave: '*'", "restart: '*'"]
+    result = run(f"product: {product}, nodes: 3", *steps, on=on)
+    assert rollout_outcome(result) == "failed"
+    assert "no node was running for" in result.headline.lower()
+    assert any("No node was running" in text for text in harm_sentences(sample_of([result])))
+
+
+@pytest.mark.parametrize(("target", "nodes"), [("'*'", 4), ("node-4", 1)])
+def test_blocked_node_counts_once_in_an_outage(target, nodes):
+    result = run(loki("nodes: 4, ring: 3"), f"block: {{target: {target}, for: 5s}}")
+    assert {one.peers for one in result.ring_outages} == {nodes}
 
 
 @pytest.mark.parametrize("rejoin", ["", "rejoin_interval: 20s"])

@@ -62,9 +62,6 @@ class ArrivalCheck(CheckKind):
         super().begin(scene)
         self._nodes = TargetNodes(self.targets(), scene.facts)
 
-    def _running(self) -> NodeSet:
-        return self.scene.facts.nodes.with_life("running") & self._nodes.nodes()
-
 
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     """Every user event with this `name` has reached every running node of `to`.
@@ -87,6 +84,9 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     @property
     def _events(self) -> NamedEvents:
         return self.scene.facts.deliveries.by_name.get(self.name) or NamedEvents()
+
+    def _running(self) -> NodeSet:
+        return self.scene.facts.nodes.with_life("running") & self._nodes.nodes()
 
     def _misses(self, node: str) -> bool:
         return self.scene.facts.deliveries.missing(self.name, node) > 0
@@ -134,7 +134,10 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
 
 
 class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
-    """Every running node of `by` has answered or acknowledged the query `name`."""
+    """Every running node of `by` has answered or acknowledged the query `name`.
+
+    Once the query has timed out, the nodes that were running at that time count.
+    """
 
     NEEDS_MEMBER: ClassVar[bool] = True
     SENT_BY: ClassVar = QueryStep
@@ -156,15 +159,21 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
         times = self.scene.facts.messages.replies(self.name).get(node, ())
         return min((time for time in times if time >= self.scene.start), default=math.inf)
 
+    def _firsts(self) -> dict[str, float]:
+        """Return the time of the first reply of each node that owes one."""
+        facts = self.scene.facts
+        asked = facts.messages.asked(self.name, facts.nodes.with_life("running"), self.scene.start)
+        return {node: self._first(node) for node in asked & self._nodes.nodes()}
+
     def judge(self) -> Judgement:
-        firsts = {node: self._first(node) for node in self._running()}
+        firsts = self._firsts()
         if missing := [name for name, time in firsts.items() if time == math.inf]:
             return Judgement(False, still_fails=lambda: self._first(missing[-1]) == math.inf)
         return Judgement(bool(firsts), since=max(firsts.values(), default=None))
 
     def measured(self) -> str:
         """Return the time of the last reply, or the nodes that have not replied."""
-        firsts = {node: self._first(node) for node in self._running()}
+        firsts = self._firsts()
         missing = [name for name, time in firsts.items() if time == math.inf]
         if missing or not firsts:
             nodes = some(missing) or "any node"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import astuple
 from typing import TYPE_CHECKING, ClassVar, Literal, Self
@@ -30,7 +31,8 @@ class DeliveredCheck(CheckKind, tag="delivered"):
     """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
 
     The fraction is of all deliveries together. `within` counts from the sending of each update.
-    With `of`, only the updates of that step count.
+    With `of`, only the updates of that step count. A peer that stops without an update counts only
+    if it has already waited longer than `within`.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True
@@ -63,12 +65,19 @@ class DeliveredCheck(CheckKind, tag="delivered"):
     def _stream(self) -> UpdateStream:
         return self.scene.facts.updates.of_step(self.scene.place)
 
+    @property
+    def _deadline(self) -> float:
+        return math.inf if self.within is None else self.within
+
     def _in_time(self, stream: UpdateStream) -> int:
-        return stream.delivered_within(float("inf") if self.within is None else self.within)
+        return stream.delivered_within(self._deadline)
+
+    def _due(self, stream: UpdateStream) -> int:
+        return stream.expected + stream.abandoned_after(self._deadline)
 
     def _may_still_pass(self, stream: UpdateStream) -> bool:
         """Return whether the updates that are on their way could make up for what is lacking."""
-        if self._in_time(stream) + stream.missing < count_of(self.fraction, stream.expected):
+        if self._in_time(stream) + stream.missing < count_of(self.fraction, self._due(stream)):
             return False
         now, cluster, facts = self.scene.backend.now, self.scene.cluster, self.scene.facts
         if self.within is not None:
@@ -77,9 +86,9 @@ class DeliveredCheck(CheckKind, tag="delivered"):
 
     def judge(self) -> Judgement:
         stream = self._stream
-        holds = self._in_time(stream) >= count_of(self.fraction, stream.expected)
+        holds = self._in_time(stream) >= count_of(self.fraction, self._due(stream))
         is_open = not holds and self._may_still_pass(stream)
-        return Judgement(holds, looked=stream.expected > 0, is_unknown=is_open)
+        return Judgement(holds, looked=self._due(stream) > 0, is_unknown=is_open)
 
     def time_to_decide(self) -> float:
         return COUNT_INTERVAL if self.judge().is_unknown else 0.0
@@ -92,7 +101,7 @@ class DeliveredCheck(CheckKind, tag="delivered"):
         stream, wanted = self._stream, write_share(self.fraction)
         (delay,) = stream.times_to([self.fraction])
         updates = plural(stream.sent, "update")
-        reached = show_fraction(self._in_time(stream) / stream.expected)
+        reached = show_fraction(self._in_time(stream) / self._due(stream))
         if (judgement := self.judge()).holds:
             limit = "" if self.within is None else f" (limit {show_short(self.within)})"
             return f"{updates} reached {wanted} of the peers in {show_seconds(delay or 0.0)}{limit}"
@@ -101,6 +110,8 @@ class DeliveredCheck(CheckKind, tag="delivered"):
             text += f" within {show_short(self.within)}"
         if judgement.is_unknown:
             return f"{text}, but some were still spreading; remove `duration`, or raise it"
+        if overdue := stream.abandoned_after(self._deadline):
+            return f"{text}; peers stopped with {plural(overdue, 'overdue update')}"
         if delay is not None:
             return f"{text}; {wanted} took {show_seconds(delay)}"
         return f"{text}; {stream.missing:,} of {stream.expected:,} deliveries were missing"

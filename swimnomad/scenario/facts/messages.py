@@ -5,8 +5,11 @@ Simulated agents count the warnings that they would log.
 
 from __future__ import annotations
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from functools import reduce
+from operator import or_
 from typing import Literal, NamedTuple
 
 from swimnomad.errors import DropReason
@@ -93,6 +96,14 @@ class MessageRefused(RunEvent, frozen=True):
     kind: NewsKind
     name: str
     sent_at: float
+
+
+class QueryTimedOut(RunEvent, frozen=True):
+    """A query accepts no more replies. `running` are the nodes that were running at that time."""
+
+    time: float
+    name: str
+    running: NodeSet
 
 
 class MessageArrived(RunEvent, frozen=True):
@@ -182,6 +193,7 @@ class Messages:
         self.mtu_counts: Mapping[int, MtuCounts] | None = None
         """None if the backend cannot count packets."""
         self._replies: dict[str, dict[str, list[float]]] = {}
+        self._timeouts: dict[str, list[QueryTimedOut]] = {}
         self._deliveries: list[tuple[str, Sequence[str], Sequence[float]]] = []
         """The name of a user event, with some nodes and the times at which it reached them."""
         self._warned_nodes: dict[str, tuple[str, ...]] = {}
@@ -189,6 +201,14 @@ class Messages:
     def replies(self, name: str) -> Mapping[str, Sequence[float]]:
         """Return the arrival times of the replies to a query, by node."""
         return self._replies.get(name, {})
+
+    def asked(self, name: str, running: NodeSet, since: float = -math.inf) -> NodeSet:
+        """Return the nodes that owe a reply to a query: those that ran when it timed out.
+
+        Until a query with this name has timed out after `since`, they are the `running` nodes.
+        """
+        timeouts = [one.running for one in self._timeouts.get(name, ()) if one.time > since]
+        return reduce(or_, timeouts) if timeouts else running
 
     @property
     def deliveries(self) -> dict[str, dict[str, list[float]]]:
@@ -208,6 +228,10 @@ class Messages:
     def _on_sent(self, event: MessageSent) -> None:
         self.sent[event.kind, event.name] = event.time
         self.senders[event.kind, event.name] = event.nodes
+
+    @on(QueryTimedOut, "news")
+    def _on_timed_out(self, event: QueryTimedOut) -> None:
+        self._timeline.append(self._timeouts.setdefault(event.name, []), event)
 
     @on(MessageDiscarded)
     def _on_discarded(self, event: MessageDiscarded) -> None:

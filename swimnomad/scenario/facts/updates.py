@@ -1,8 +1,9 @@
 """The deliveries of the updates that `broadcast` steps send.
 
 A stream can have millions of deliveries, so backends report only their number for each delay. An
-update is expected on every peer whose process existed when it was sent, until that process ends. A
-newer update with the same key counts as a delivery of the older one.
+update is expected on every peer whose process existed when it was sent. A delivery is abandoned if
+that process ends first, but it has then missed every deadline that had already passed. A newer
+update with the same key counts as a delivery of the older one.
 """
 
 from __future__ import annotations
@@ -13,13 +14,14 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from itertools import accumulate
 
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.topic import on
 
 COUNT_INTERVAL = 1.0
 """Seconds between a backend's reports while updates are spreading."""
+_ROUNDING = 1e-12
+"""The error by which a computed fraction may fall short of an equal one."""
 
 
 @cache
@@ -35,6 +37,7 @@ class UpdatesCounted(RunEvent, frozen=True):
         sent: The updates so far, the latest of which was sent at `last_sent`.
         missing: The deliveries that are still expected.
         delays: The number of deliveries since the previous event, by their entry of `delay_bins`.
+        abandoned: Likewise, the deliveries whose peer has stopped, by how long it had waited.
     """
 
     time: float
@@ -43,6 +46,7 @@ class UpdatesCounted(RunEvent, frozen=True):
     last_sent: float
     missing: int
     delays: Mapping[float, int]
+    abandoned: Mapping[float, int]
 
 
 @dataclass(eq=False)
@@ -53,22 +57,31 @@ class UpdateStream:
     last_sent: float = -math.inf
     missing: int = 0
     delays: Counter[float] = field(default_factory=Counter)
+    abandoned: Counter[float] = field(default_factory=Counter)
 
     @property
     def expected(self) -> int:
         """The number of deliveries, including those that are missing."""
         return self.delays.total() + self.missing
 
+    def abandoned_after(self, seconds: float) -> int:
+        """Return the number of deliveries whose peer waited longer than this, and then stopped."""
+        return sum(count for wait, count in self.abandoned.items() if wait > seconds)
+
     def delivered_within(self, seconds: float) -> int:
         """Return the number of deliveries that took at most this long."""
         return sum(count for delay, count in self.delays.items() if delay <= seconds)
 
     def times_to(self, fractions: Iterable[float]) -> list[float | None]:
-        """Return the delay within which each fraction was delivered; None if it never was."""
-        delays, expected = sorted(self.delays), self.expected
-        totals = list(accumulate(map(self.delays.__getitem__, delays)))
-        places = (bisect_left(totals, count_of(fraction, expected)) for fraction in fractions)
-        return [delays[place] if place < len(delays) else None for place in places]
+        """Return the shortest deadline that each fraction has met; None if it has met none."""
+        deadlines = sorted(self.delays.keys() | self.abandoned.keys())
+        delivered, due, met = 0, self.expected + self.abandoned.total(), []
+        for deadline in deadlines:
+            delivered += self.delays[deadline]
+            due -= self.abandoned[deadline]
+            met.append(delivered / due if due else 0.0)
+        places = (bisect_left(met, fraction - _ROUNDING) for fraction in fractions)
+        return [deadlines[place] if place < len(deadlines) else None for place in places]
 
 
 def count_of(fraction: float, total: int) -> int:
@@ -98,6 +111,7 @@ class Updates:
                 total.last_sent = max(total.last_sent, stream.last_sent)
                 total.missing += stream.missing
                 total.delays.update(stream.delays)
+                total.abandoned.update(stream.abandoned)
         return total
 
     @on(UpdatesCounted, "updates")
@@ -107,3 +121,4 @@ class Updates:
             self.changed_at = event.time
         stream.sent, stream.last_sent, stream.missing = event.sent, event.last_sent, event.missing
         stream.delays.update(event.delays)
+        stream.abandoned.update(event.abandoned)

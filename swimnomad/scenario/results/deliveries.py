@@ -105,7 +105,8 @@ def queries(run: ObservedRun) -> Clauses:
     names = [name for kind, name in facts.messages.sent if kind == "query"]
     for name in names[:NAMES_MAX] if "query" in _shown_kinds(run) else ():
         arrivals = facts.messages.replies(name)
-        missing = [node for node in facts.nodes.running if node not in arrivals]
+        asked = facts.messages.asked(name, facts.nodes.with_life("running"))
+        missing = [node for node in asked if node not in arrivals]
         count = plural(len(arrivals), "node")
         nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
         topic = Topic.UNDELIVERED if missing else Topic.DELIVERY

@@ -73,6 +73,12 @@ def deliveries(run: ObservedRun) -> Clauses:
     if reached:
         last = f" and {reached.pop()}" if reached[1:] else ""
         yield Topic.UPDATES, f"{updates} reached {', '.join(reached)}{last}"
+    if stream.abandoned:
+        count, wait = plural(stream.abandoned.total(), "update"), max(stream.abandoned)
+        yield (
+            Topic.DELIVERY,
+            f"peers stopped without {count}, sent up to {show_seconds(wait)} earlier",
+        )
     if stream.missing:
         fraction = show_fraction(stream.missing / stream.expected)
         whose = "" if reached else f" of {updates}"

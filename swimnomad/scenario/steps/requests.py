@@ -15,7 +15,7 @@ from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import ANSWER_TIME, Workload, WorkloadStarted
-from swimnomad.scenario.facts.messages import MessageRefused, MessageSent, NewsKind
+from swimnomad.scenario.facts.messages import MessageRefused, MessageSent, NewsKind, QueryTimedOut
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Targets
 from swimnomad.scenario.spec.targets import is_random
@@ -81,6 +81,8 @@ class QueryStep(EventStep, frozen=True, tag="query"):
         await ability(run.backend, SerfRequests).query(
             name, self.name, self.payload.encode(), self.relay
         )
+        running = run.facts.nodes.with_life("running")
+        run.stream.emit(QueryTimedOut(run.backend.now, self.name, running))
 
 
 class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):

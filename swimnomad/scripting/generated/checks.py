@@ -112,7 +112,10 @@ class CheckBuilder:
         return CheckSpec("event-delivered", {"name": name, "to": to})
 
     def query_answered(self, name: str, *, by: Targets = "*") -> CheckSpec:
-        """Every running node of `by` has answered or acknowledged the query `name`."""
+        """Every running node of `by` has answered or acknowledged the query `name`.
+
+        Once the query has timed out, the nodes that were running at that time count.
+        """
         return CheckSpec("query-answered", {"name": name, "by": by})
 
     def queues(
@@ -133,7 +136,8 @@ class CheckBuilder:
         """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
 
         The fraction is of all deliveries together. `within` counts from the sending of each update.
-        With `of`, only the updates of that step count.
+        With `of`, only the updates of that step count. A peer that stops without an update counts
+        only if it has already waited longer than `within`.
         """
         return CheckSpec("delivered", {"fraction": fraction, "within": timed(within)})
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from typing import Literal
 
 import numpy as np
 
@@ -42,7 +43,8 @@ class ModelApplication:
         known, bins = self._streams, self._settings.delay_bin_count
         self._streams += 1
         self._tables.extend("missing", self._streams, known)
-        self._tables.extend("delays", self._streams * bins, known * bins)
+        for table in ("delays", "abandoned"):
+            self._tables.extend(table, self._streams * bins, known * bins)
         return known
 
     def send(
@@ -60,10 +62,10 @@ class ModelApplication:
         """Return the number of deliveries that are still expected."""
         return int(self._tables["missing"][stream])
 
-    def take_delays(self, stream: int) -> dict[float, int]:
-        """Return the number of deliveries with each delay since the previous call."""
+    def take_delays(self, stream: int, table: Literal["delays", "abandoned"]) -> dict[float, int]:
+        """Return what a table of `Pool` has counted for each delay since the previous call."""
         bins = self._settings.delay_bin_count
-        counts = self._tables["delays"][stream * bins : (stream + 1) * bins]
+        counts = self._tables[table][stream * bins : (stream + 1) * bins]
         used = where(counts)
         delays = self._tables["delay_bins"][used].tolist()
         taken = dict(zip(delays, counts[used].tolist(), strict=True))

@@ -111,6 +111,56 @@ def test_update_is_not_expected_on_a_node_that_stops_or_starts_later(on):
 
 
 @BOTH
+@pytest.mark.parametrize("product", ["memberlist", "serf"])
+@pytest.mark.parametrize(("wait", "outcome"), [(1, "passed"), (3, "failed")])
+def test_peer_that_stops_has_missed_only_the_deadlines_before_that(wait, outcome, product, on):
+    result = run(
+        f"product: {product}, nodes: 4",
+        "pause: node-4",
+        "broadcast: {count: 2, target: node-1}",
+        f"after: {wait}s, kill: node-4",
+        expect=["delivered: 100%, within: 2s"],
+        on=on,
+        more="duration: 6s",
+    )
+    assert outcomes(result) == [outcome]
+    assert result.update_all_s == wait
+    assert f"peers stopped without 2 updates, sent up to {wait} s earlier" in result.facts.values()
+    assert result.passed or result.checks[0].measured == (
+        "2 updates reached 66.7% of the peers within 2 s; peers stopped with 2 overdue updates"
+    )
+
+
+@BOTH
+def test_stopped_peer_is_late_only_for_the_versions_that_it_lacked(on):
+    result = run(
+        "product: memberlist, nodes: 3",
+        "broadcast: {rate: 1, count: 4, keys: 1, target: node-1}",
+        "at: 1500ms, pause: node-3",
+        "at: 4500ms, kill: node-3",
+        expect=["delivered: 100%, within: 2s"],
+        on=on,
+        more="duration: 7s",
+    )
+    assert result.checks[0].measured.endswith("peers stopped with 1 overdue update")
+
+
+@pytest.mark.parametrize("later", ["kill: node-3", "pause: node-3", "replace: node-3"])
+def test_node_that_stops_after_the_timeout_still_owes_its_reply(later):
+    steps = "block: {target: node-3, for: 3s}", "query: {name: q, target: node-1}"
+    result = run(
+        "product: serf, nodes: 3", *steps, f"after: 1s, {later}", expect=["query-answered: q"]
+    )
+    assert result.checks[0].measured.startswith("query q did not get replies from node-3")
+    assert "query q got replies from 2 nodes but not node-3" in " ".join(result.summary).lower()
+
+
+def test_node_that_starts_after_the_timeout_owes_no_reply():
+    result = run("product: serf, nodes: 3", "query: q", "start: late", expect=["query-answered: q"])
+    assert outcomes(result) == ["passed"]
+
+
+@BOTH
 def test_delivered_counts_only_the_updates_of_its_step(on):
     result = run(
         "product: memberlist, nodes: 3",

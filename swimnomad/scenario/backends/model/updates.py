@@ -133,8 +133,9 @@ class ModelUpdates:
         self._cluster.flush()
         for place, stream in self._streams.items():
             counts = stream.sent, stream.last_sent, self._application.missing(stream.number)
-            delays = self._application.take_delays(stream.number)
-            self._emit(UpdatesCounted(self._cluster.now, place, *counts, delays))
+            delays = self._application.take_delays(stream.number, "delays")
+            abandoned = self._application.take_delays(stream.number, "abandoned")
+            self._emit(UpdatesCounted(self._cluster.now, place, *counts, delays, abandoned))
         if self._streams:
             self._on_count()
 

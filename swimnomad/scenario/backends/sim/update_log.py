@@ -7,6 +7,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import NamedTuple
 
 from swimnomad.products.product import Product
@@ -29,7 +30,8 @@ class _Stream:
     missing: Counter[str] = field(default_factory=Counter)
     """The number of updates that each node has yet to receive."""
     delays: Counter[float] = field(default_factory=Counter)
-    """The deliveries since the last report."""
+    abandoned: Counter[float] = field(default_factory=Counter)
+    """The deliveries since the last report, and those whose peer has stopped since then."""
     keys: dict[int, int] = field(default_factory=dict)
     """The cluster-wide number of each of the step's keys."""
 
@@ -39,6 +41,13 @@ class _Sent(NamedTuple):
     stream: _Stream
     number: int
     """Its place among all updates of the run."""
+    key: int
+    version: int
+
+
+def _delay_bin(seconds: float) -> float:
+    bins = delay_bins()
+    return bins[bisect_left(bins, seconds)]
 
 
 class UpdateLog:
@@ -57,7 +66,7 @@ class UpdateLog:
         self._streams: dict[str, _Stream] = {}
         self._versions: list[list[_Sent]] = []
         """The updates with each key. The version of one is its index."""
-        self._count = 0
+        self._sent: list[_Sent] = []
         self._event_keys: dict[bytes, int] = {}
         """On Serf, the key that stands for each payload."""
         self._held: dict[str, dict[int, int]] = {}
@@ -81,8 +90,8 @@ class UpdateLog:
         if key == len(self._versions):
             self._versions.append([])
         version = len(self._versions[key])
-        self._versions[key].append(_Sent(now, stream, self._count))
-        self._count += 1
+        self._sent.append(_Sent(now, stream, len(self._sent), key, version))
+        self._versions[key].append(self._sent[-1])
         stream.sent, stream.last_sent = stream.sent + 1, now
         stream.missing.update(self._held.keys())
         self._receive(now, name, key, version, is_sender=True)
@@ -102,8 +111,9 @@ class UpdateLog:
         """Emit the progress of every stream."""
         for place, stream in self._streams.items():
             delays, stream.delays = stream.delays, Counter()
+            abandoned, stream.abandoned = stream.abandoned, Counter()
             counts = stream.sent, stream.last_sent, stream.missing.total()
-            self._emit(UpdatesCounted(self._world.now, place, *counts, delays))
+            self._emit(UpdatesCounted(self._world.now, place, *counts, delays, abandoned))
         self._on_count()
 
     def _report_soon(self) -> None:
@@ -117,13 +127,16 @@ class UpdateLog:
 
     def _on_boot(self, name: str) -> None:
         if not name.endswith(TWIN_MARK):
-            self._held[name], self._first_expected[name] = {}, self._count
+            self._held[name], self._first_expected[name] = {}, len(self._sent)
 
     def _on_exit(self, name: str) -> None:
-        if self._held.pop(name, None) is not None:
-            for stream in self._streams.values():
-                del stream.missing[name]
-            self._report_soon()
+        if (held := self._held.pop(name, None)) is None:
+            return
+        missing = sum(stream.missing.pop(name, 0) for stream in self._streams.values())
+        lacking = (sent for sent in reversed(self._sent) if held.get(sent.key, 0) <= sent.version)
+        for sent in islice(lacking, missing):
+            sent.stream.abandoned[_delay_bin(self._world.now - sent.time)] += 1
+        self._report_soon()
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if type(event) is UpdateReceived:
@@ -137,10 +150,10 @@ class UpdateLog:
         """Count the deliveries of a version and of the older ones, but not one to its sender."""
         if (held := self._held.get(node)) is None or (first := held.get(key, 0)) > version:
             return
-        held[key], bins = version + 1, delay_bins()
+        held[key] = version + 1
         for sent in self._versions[key][first : version + 1]:
             if sent.number >= self._first_expected[node]:
                 sent.stream.missing[node] -= 1
-                if not (is_sender and sent.number == self._count - 1):
-                    sent.stream.delays[bins[bisect_left(bins, now - sent.time)]] += 1
+                if not (is_sender and sent is self._sent[-1]):
+                    sent.stream.delays[_delay_bin(now - sent.time)] += 1
         self._report_soon()

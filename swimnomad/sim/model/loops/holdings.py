@@ -58,25 +58,24 @@ def hold(pool: Pool, member: int, value: int, is_sender: bool) -> None:
         update = update_of(pool, value)
         pool.missing[update.stream] -= 1
         if not is_sender:
-            bin_ = delay_bin(pool, pool.state.now - update.time)
-            pool.delays[update.stream * pool.settings.delay_bin_count + bin_] += 1
+            pool.delays[delay_index(pool, update)] += 1
         value, is_sender = update.previous, False
 
 
 @loop
-def delay_bin(pool: Pool, delay: float) -> int:
-    """Return the first of the `Pool.delay_bins` that is at least this long, or else the last."""
-    first, count = 0, pool.settings.delay_bin_count
+def delay_index(pool: Pool, update: Update) -> int:
+    """Return the index in `Pool.delays` for an update's age, which is rounded up to a bin."""
+    first, count, delay = 0, pool.settings.delay_bin_count, pool.state.now - update.time
     while count > 1:
         half = count >> 1
         first += half * (pool.delay_bins[first + half - 1] < delay)  # This needs no branch.
         count -= half
-    return first
+    return update.stream * pool.settings.delay_bin_count + first
 
 
 @loop
 def forget_updates(pool: Pool, member: int) -> None:
-    """Empty the holdings of a member that stops, and expect no more deliveries to it."""
+    """Empty the holdings of a member that stops, and abandon the deliveries to it."""
     carrier = pool.carriers[member]
     for key in range(pool.state.key_count):
         index, value = holding(pool, member, key), pool.newest[key]
@@ -85,6 +84,7 @@ def forget_updates(pool: Pool, member: int) -> None:
             if update.stream == NO_STREAM:
                 break
             pool.missing[update.stream] -= 1
+            pool.abandoned[delay_index(pool, update)] += 1
             value = update.previous
         pool.held[index] = 0
     carrier.held_bytes = carrier.direct_count = 0

@@ -823,3 +823,5 @@ class Pool(Struct):
     delay_bins: list[float]
     delays: list[int]
     """For each stream, the number of deliveries in each of those bins."""
+    abandoned: list[int]
+    """Likewise, the deliveries whose member has stopped, by how long it had waited."""

@@ -14,7 +14,6 @@ from swimnomad.scenario.facts.deliveries import Losses, LossReason, NamedEvents,
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen
-from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.spec.units import show_seconds
@@ -208,7 +207,8 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 class QueuesCheck(CheckKind, tag="queues"):
     """No node has had more than this many queued `broadcasts`, `intents`, `events` or `updates`.
 
-    Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not read.
+    Real agents are sampled, and a peak can fall between two samples. On them, the check fails if a
+    sample exceeds a limit, and is otherwise unknown.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True
@@ -244,6 +244,13 @@ class QueuesCheck(CheckKind, tag="queues"):
     def _unread(self) -> list[QueueName]:
         return [name for name in self._limits if name not in self.scene.facts.queues.read]
 
+    @property
+    def _is_sampled(self) -> bool:
+        return "queues" in self.scene.facts.samples.aspects
+
+    def _peaks_text(self) -> str:
+        return " or ".join(f"{seen.depth:,} {name}" for name, seen in self._deepest().items())
+
     def _deepest(self) -> dict[QueueName, QueueDepthSeen]:
         histories, start = self.scene.facts.queues.read, self.scene.start
         return {
@@ -259,19 +266,20 @@ class QueuesCheck(CheckKind, tag="queues"):
         """Evaluate the check against the peaks since its start."""
         too_deep = self._too_deep()
         has_run = self.scene.backend.now > self.scene.start
-        return Judgement(not too_deep, looked=bool(too_deep) or (has_run and not self._unread()))
+        saw_every_depth = has_run and not (self._unread() or self._is_sampled)
+        return Judgement(not too_deep, looked=bool(too_deep) or saw_every_depth)
 
     def without_data(self) -> str:
-        """Name the queues that the nodes do not report."""
+        """Name the queues that the nodes do not report, or say what their samples have shown."""
         if unread := self._unread():
             return f"the nodes do not report their queued {listed(unread)}; run the scenario on sim"
+        if self._is_sampled:
+            samples = f"no sample had more than {self._peaks_text()}"
+            return f"{samples}, but a peak can fall between two samples; run the scenario on sim"
         return super().without_data()
 
     def measured(self) -> str:
         """Return the peaks that exceed their limits, or else all peaks."""
         if too_deep := self._too_deep():
             return listed([f"{seen.node} queued {seen.depth:,} {seen.queue}" for seen in too_deep])
-        peaks = [f"{seen.depth:,} {name}" for name, seen in self._deepest().items()]
-        if capabilities(self.scene.backend.name).is_simulated:
-            return f"no node queued more than {' or '.join(peaks)}"
-        return f"no sample of a node's queues had more than {' or '.join(peaks)}"
+        return f"no node queued more than {self._peaks_text()}"

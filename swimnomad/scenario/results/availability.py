@@ -50,6 +50,8 @@ def leaders(run: ObservedRun) -> Clauses:
         text = _describe_leader(region, run.now, because.get(name, ""))
         has_changed = bool(region.gaps) or len(region.leaders) > 1
         first_at = region.elected_at[0]
+        if not region.gaps and region.leaderless_since is None:
+            text += run.if_sampled("raft", " in the samples")
         if not has_changed and region.leaderless_since is None and _fault_before(run, first_at):
             text = f"{region.leaders[0]} became the first leader at {show_seconds(first_at)}"
         if region.leaderless_since is not None:

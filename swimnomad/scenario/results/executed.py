@@ -21,6 +21,7 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.raft import OutageCause
+from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
@@ -87,6 +88,10 @@ class ObservedRun(NamedTuple):
         """Return whether there are checks of this type, and all of them passed."""
         checks = self.checks(kind)
         return bool(checks) and all(check.passed for check in checks)
+
+    def if_sampled(self, aspect: Aspect, text: str) -> str:
+        """Return a text that limits a claim to the samples; empty if every change was seen."""
+        return text if aspect in self.facts.samples.aspects else ""
 
     def describe(self, nodes: Collection[str], *, as_subject: bool = False) -> str:
         """Describe some of the run's nodes. The subject of a sentence has their number."""

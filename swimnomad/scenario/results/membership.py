@@ -44,6 +44,7 @@ def flaps(run: ObservedRun) -> Clauses:
     result = run.result
     across = [flap for flap in result.flap_episodes if flap.across_partition]
     live = "live " if result.detection.count or result.leave_failure_events else ""
+    seen = run.if_sampled("views", " in the samples")
     if episodes := [flap for flap in result.flap_episodes if not flap.across_partition]:
         most_common, *others = flap_clauses(episodes, partial(run.describe, as_subject=True))
         if {flap.node for flap in episodes} & {flap.node for flap in across}:
@@ -56,13 +57,13 @@ def flaps(run: ObservedRun) -> Clauses:
         if left := [name for name in run.facts.flaps.then_left if name in flapped]:
             yield Topic.NO_OTHER_FLAPS, f"peers then listed {run.describe(left)} as left"
         if only_faulty_nodes_flapped(episodes):
-            yield Topic.NO_OTHER_FLAPS, NO_OTHER_FLAPS
+            yield Topic.NO_OTHER_FLAPS, NO_OTHER_FLAPS + seen
     elif across:
-        yield Topic.NO_FLAPS, f"{live}nodes were marked failed only across the partition"
+        yield Topic.NO_FLAPS, f"{live}nodes were marked failed only across the partition{seen}"
     elif result.excused_reports:  # News of a crash or leave has outlasted the restart.
-        yield Topic.NO_FLAPS, "no node flapped"
+        yield Topic.NO_FLAPS, f"no node flapped{seen}"
     else:
-        yield Topic.NO_FLAPS, f"no {live}node was marked failed"
+        yield Topic.NO_FLAPS, f"no {live}node was marked failed{seen}"
     if across:
         nodes = dict.fromkeys(flap.node for flap in across)
         marked = f"peers across the partition marked {run.describe(nodes)} failed"
@@ -361,7 +362,8 @@ def _converged(run: ObservedRun, convergence: Convergence) -> Clause:
     if changes:
         return _converged_after(run, convergence)
     if run.steps and not seconds and since <= run.steps[0].time:
-        return Topic.CONVERGED, "membership stayed converged throughout"
+        when = run.if_sampled("views", "in the samples") or "throughout"
+        return Topic.CONVERGED, f"membership stayed converged {when}"
     start = show_seconds(max(since - run.facts.faults.origin, 0.0))
     return Topic.CONVERGED, f"membership was converged from {start} on"
 
@@ -373,7 +375,8 @@ def _converged_after(run: ObservedRun, convergence: Convergence) -> Clause:
     is_repeated = any(change.name == last.name and change.time < last.time for change in changes)
     after = f"after the last {last.name}" if is_repeated else f"after the {last.name}"
     if not seconds:
-        return Topic.CONVERGED, f"membership stayed converged {after}"
+        seen = run.if_sampled("views", " in the samples")
+        return Topic.CONVERGED, f"membership stayed converged{seen} {after}"
     # If the detection of a crash came last, `crashes` states its time. A fault that started or
     # ended in the meantime was not the cause.
     crashed_at = since - (run.result.detection.max_s or math.inf)

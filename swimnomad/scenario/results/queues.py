@@ -49,7 +49,8 @@ def backlogs(run: ObservedRun) -> Clauses:
             continue  # A ring's queue is never empty, and has at most one entry for each member.
         figures: QueueFigures = getattr(run.result.queues, name)
         dropped = f" ({figures.dropped:,} dropped at the limit)" if figures.dropped else ""
-        backlog = f"{peak.depth:,} {name} were queued on {peak.node}{dropped}"
+        least = run.if_sampled("queues", "at least ")
+        backlog = f"{least}{peak.depth:,} {name} were queued on {peak.node}{dropped}"
         yield Topic.BACKLOG, f"{backlog}, and the queues {_draining(run, figures.drained_s)}"
 
 

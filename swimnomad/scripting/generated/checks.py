@@ -125,8 +125,8 @@ class CheckBuilder:
         """No node has had more than this many queued `broadcasts`, `intents`, `events` or
         `updates`.
 
-        Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not
-        read.
+        Real agents are sampled, and a peak can fall between two samples. On them, the check fails
+        if a sample exceeds a limit, and is otherwise unknown.
         """
         return CheckSpec("queues", {
             "broadcasts": broadcasts, "intents": intents, "events": events, "updates": updates

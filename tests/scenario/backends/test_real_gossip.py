@@ -61,9 +61,12 @@ def test_only_queues_that_the_api_reports_have_figures(on, cluster):
     expect = ["queues: {intents: 100, events: 100}", "queues: {broadcasts: 100}"]
     result = run(cluster, seconds=1, expect=expect, on=on)
     serf, memberlist = result.checks
-    assert serf.passed
+    assert serf.unknown
+    assert serf.measured.startswith("no sample had more than")
+    assert memberlist.unknown
     assert None not in (result.queues.intents.peak, result.queues.events.peak)
-    assert (result.queues.broadcasts.peak is not None) == memberlist.passed == (on == "live")
+    assert (result.queues.broadcasts.peak is not None) == (on == "live")
+    assert ("do not report" in memberlist.measured) == (on != "live")
     assert result.tag_spread_s is None
 
 

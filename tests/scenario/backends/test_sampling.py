@@ -1,13 +1,18 @@
-"""The samples of queue depths, from nodes that give prepared answers."""
+"""The samples of queue depths, and what checks and summaries conclude from samples."""
 
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.products.program import Program
 from swimnomad.scenario.backends.agents.sampling import QueueSampler
+from swimnomad.scenario.facts.samples import Samples
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import RunOptions, run_scenario
 from tests.scenario.feed import Feed
+from tests.scenario.gossip.runs import burst, converged, scenario_text, text_of
 
 
 class Node:
@@ -55,3 +60,28 @@ async def test_attached_node_without_a_usable_api_is_not_asked():
     node = AttachedNode("a", "127.0.0.1", Program(product="consul"))  # It has no HTTP client.
     node.has_api = False
     assert await node.queue_depths() == {}
+
+
+def run_with_samples(aspect, cluster, *steps, expect=()):
+    """Run on `sim`, as if one aspect of its nodes were read only at intervals."""
+    scenario = load_text(scenario_text(cluster, *steps, seconds=5, expect=expect))
+    with patch.object(Samples, "__init__", lambda self: setattr(self, "aspects", {aspect})):
+        return run_scenario(scenario, 1, RunOptions(has_journal=False))
+
+
+@pytest.mark.parametrize("timing", ["", ", always: true", ", at: 3s"])
+@pytest.mark.parametrize(("limit", "outcome"), [(5, "failed"), (500, "unknown")])
+def test_samples_can_fail_a_queue_limit_but_not_pass_it(limit, outcome, timing):
+    check = f"queues: {{events: {limit}}}{timing}"
+    result = run_with_samples("queues", converged(3), burst(20), expect=[check])
+    assert [check.outcome for check in result.checks] == [outcome]
+
+
+@pytest.mark.parametrize(
+    ("aspect", "claim"),
+    [("views", "no node was marked failed"), ("raft", "remained the leader")],
+)
+def test_summary_limits_its_claim_to_the_samples(aspect, claim):
+    summary = text_of(run_with_samples(aspect, "nodes: 3, raft: true, start: ready")).lower()
+    assert f"{claim} in the samples" in summary
+    assert summary.count("in the samples") == 1

@@ -17,6 +17,7 @@ from swimnomad.errors import OperationError
 from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.facts.events import LeavingChanged
 from swimnomad.scenario.facts.queues import QueueDepthSeen
+from swimnomad.scenario.facts.samples import SamplingStarted
 from swimnomad.scenario.facts.stream import EventStream
 
 ANSWER_TIME = 2.0
@@ -78,6 +79,7 @@ class QueueSampler(Sampler):
     ) -> None:
         super().__init__(stream, roster, now)
         self._depths: dict[str, Mapping[QueueName, int]] = {}
+        self._emit(SamplingStarted(now(), "queues"))
 
     def forget(self, name: str) -> None:
         """Note that a node's process has exited, and its queues are gone."""

@@ -41,6 +41,7 @@ from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.facts.lists import AddressSeen, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, EventTooOld, MessageArrived
 from swimnomad.scenario.facts.nomad_clients import ClientsListed
+from swimnomad.scenario.facts.samples import SamplingStarted
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
@@ -394,6 +395,10 @@ class AgentsWatch:
         node.on_old_event = lambda *old: self._emit(EventTooOld(self.now, node.name, *old))
         if node.logs_members:
             self._on_members(node.name, node.logged.values())
+        elif node.has_member_list:
+            self._emit(SamplingStarted(self.now, "views"))
+        if self._is_server(node.name):
+            self._emit(SamplingStarted(self.now, "raft"))
         with suppress(NoAnswer, OperationError):  # The poll below reports a lasting failure.
             await self._poll_once(node)
         self._polls[node.name] = self._start_task(partial(self._poll, node))

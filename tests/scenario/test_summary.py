@@ -199,7 +199,8 @@ def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, t
 def test_skew_that_heal_ends_is_described_with_its_duration(skew, text):
     steps = f"{{at: 2s, skew: {{target: a, {skew}}}}}, {{at: 5s, heal: }}"
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
-    assert result.notes == (f"Ran 3 nodes (local profile); {text}.",)
+    assert result.notes[0] == f"Ran 3 nodes (local profile); {text}."
+    assert bool(result.ineffective_steps) == (skew == "jump: -2s")  # A jump leaves nothing to heal.
 
 
 @pytest.mark.parametrize(

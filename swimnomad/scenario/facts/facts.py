@@ -29,6 +29,7 @@ from swimnomad.scenario.facts.queues import Queues
 from swimnomad.scenario.facts.raft import RaftStates
 from swimnomad.scenario.facts.ring import Ring
 from swimnomad.scenario.facts.samples import Samples
+from swimnomad.scenario.facts.steps import StepEffects
 from swimnomad.scenario.facts.tags import MemberTags
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import SUBSCRIPTIONS, Aspect, Change
@@ -57,6 +58,7 @@ class Facts:
         self.updates = Updates()
         self.ring = Ring(nodes, faults)
         self.samples = Samples()
+        self.steps = StepEffects()
         self.apps = Applications()
 
         self._handlers: dict[type, list[Callable[[Any], Change | None]]] = {}

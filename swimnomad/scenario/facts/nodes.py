@@ -89,6 +89,13 @@ class NameVoteLost(RunEvent, frozen=True):
     is_duplicate: bool
 
 
+class CpuLimited(RunEvent, frozen=True):
+    """A node's process may use only this fraction of one CPU."""
+
+    time: float
+    share: float
+
+
 class NodesChosen(RunEvent, frozen=True):
     """The step with the ID `step` acts on these nodes."""
 
@@ -193,6 +200,8 @@ class NodeTable:
         """The latest lost vote on each name."""
         self.peak_count = 0
         """The largest `count` so far, plus the replaced nodes that were still running then."""
+        self.lowest_cpu_limit = math.inf
+        """The smallest fraction of a CPU to which any node has been limited."""
         self._all_down_for = 0.0
         self._all_down_since: float | None = None
         self._overlapping: set[str] = set()
@@ -405,6 +414,10 @@ class NodeTable:
             self.pruned_at = event.time
         elif event.has_left and self.second_leave is None:
             self.second_leave = event
+
+    @on(CpuLimited)
+    def _on_cpu_limited(self, event: CpuLimited) -> None:
+        self.lowest_cpu_limit = min(self.lowest_cpu_limit, event.share)
 
     @on(NameVoteLost)
     def _on_vote_lost(self, event: NameVoteLost) -> None:

@@ -64,6 +64,13 @@ class ExecutedStep(NamedTuple):
     nodes: tuple[str, ...]
     fault: Fault | None
     """The first fault that the step injected."""
+    title: str
+    """The name by which the facts know the step, such as `2 (churn)`."""
+
+    def time_in_effect(self, now: float) -> float:
+        """Return how much of its `for` has passed, unless another step ended its fault sooner."""
+        end = min(now, self.fault.end) if self.fault else now
+        return min(self.args.length, end - self.time)
 
 
 class ObservedRun(NamedTuple):
@@ -165,7 +172,15 @@ def _phrases(run: ObservedRun) -> Iterator[str]:
     for (text, _), group in groups.items():
         nodes = {name for step in group for name in step.nodes}
         phrase = _in_past_tense(text)
-        if nodes == previous_nodes and type(group[0].args) in FOLLOW_UPS:
+        if noun := group[0].args.round_noun:
+            rounds = run.facts.steps.rounds_of({step.title for step in group})
+            if not rounds.count:
+                continue
+            nodes = rounds.nodes
+            is_stated = len(group) == 1 and not group[0].args.length
+            count = "" if is_stated else f" ({plural(rounds.count, noun)})"
+            yield phrase.replace(_WHO, run.describe(nodes)) + _duration(group, run.now) + count
+        elif nodes == previous_nodes and type(group[0].args) in FOLLOW_UPS:
             yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
         else:
             who, how_often = _targets(group, run.describe(nodes))
@@ -184,11 +199,11 @@ def _in_past_tense(imperative: str) -> str:
 
 
 def _duration(group: Sequence[ExecutedStep], now: float) -> str:
-    """Return how long the faults of a group of steps lasted, as a suffix; empty if none ended."""
+    """Return how long a group of steps has lasted, as a suffix; empty if that is open-ended."""
     args = group[0].args
     if not args.is_ended_by(*ENDINGS):
-        lengths = [step.args.length for step in group]
-        return _lasting(lengths) if all(lengths) else ""
+        lengths = [step.time_in_effect(now) for step in group]
+        return _lasting(lengths) if all(step.args.length for step in group) and any(lengths) else ""
     if args.is_instant:  # The text of a clock's jump states its length.
         return ""
     faults = [step.fault for step in group if step.fault is not None]

@@ -73,6 +73,7 @@ def figures_of(
         queue_growth=queue_growth(facts),
         dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
         leave_failure_events=sum(facts.leaves.mistaken.values()),
+        ineffective_steps=tuple(facts.steps.ineffective.values()),
         leaves_taken_for_crashes=facts.leaves.fraction_mistaken,
     )
     if facts.updates.streams or facts.ring.settings:

@@ -24,6 +24,7 @@ from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.nomad_clients import ClientDown
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH
+from swimnomad.scenario.facts.steps import IneffectiveStep
 from swimnomad.scenario.results.check_text import check_lines
 
 SHORTENED_FAULT = "timing"
@@ -360,6 +361,7 @@ class Result(Value, frozen=True):
         ring_outages: Every time in which writes or reads had no quorum in the ring.
         ring_outage_is_lower_bound: Whether one of those lasted until the end of the run.
         all_down_s: The total time in which no node was running; null if there was no such time.
+        ineffective_steps: The steps that had no effect, at least in one round or on one node.
     """
 
     scenario: str
@@ -594,6 +596,7 @@ class Result(Value, frozen=True):
             "all nodes down", Quantity.TOTAL, "the time in which every node was stopped or paused"
         ),
     ] = None
+    ineffective_steps: tuple[IneffectiveStep, ...] = ()
 
     @property
     def outcome(self) -> Outcome:

@@ -11,11 +11,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import plural
+from swimnomad.base.prose import plural, times
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesCheck
+from swimnomad.scenario.facts.steps import IneffectiveStep
 from swimnomad.scenario.results import (
     application,
     availability,
@@ -32,6 +33,7 @@ from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.scenario.steps.base.keywords import word_of
 
 HEADLINE_CLAUSES = 2
+INEFFECTIVE_SHOWN_MAX = 3
 SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)
 """Checks whose failure is worse than any outage."""
 WRITERS = (
@@ -153,8 +155,22 @@ def _late_note(steps: Sequence[LateStep]) -> str:
     return f"{delay}, because {worst.reason}{others}.{remedy}"
 
 
+def _ineffective_note(steps: Sequence[IneffectiveStep]) -> str:
+    """Describe the first few steps that had no effect, and count the others."""
+    sentences = []
+    for step in steps[:INEFFECTIVE_SHOWN_MAX]:
+        how_often = f"{times(step.count)}, first " if step.count > 1 else ""
+        when = f"{how_often}at {show_seconds(step.time_s)}"
+        sentences.append(f"{step.step.capitalize()} had no effect {when}: {step.reason}.")
+    if others := steps[INEFFECTIVE_SHOWN_MAX:]:
+        sentences.append(f"{plural(len(others), 'other step')} also had no effect.")
+    return " ".join(sentences)
+
+
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
+    if steps := run.result.ineffective_steps:
+        yield printable(_ineffective_note(steps))
     if run.result.late_steps:
         yield _late_note(run.result.late_steps)
     if periods := [period.text for period in run.result.unobserved]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import Protocol
 
 from swimnomad.errors import UsageError
@@ -12,8 +11,9 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.running.step_log import StepLog
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.step import StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 
 
@@ -86,32 +86,28 @@ class RecurringFaults:
         log: StepLog,
         execute: Callable[[TimedStep, str], Awaitable[tuple[str, ...]]],
     ) -> None:
-        self._backend, self._agenda = context.backend, context.agenda
-        self._log, self._execute = log, execute
-        self._steps: dict[str, TimedStep] = {}
-        """The steps that have not been healed, by position."""
+        self._context, self._log, self._execute = context, log, execute
 
     def add(self, step: TimedStep, place: str, start: float, injections: int) -> None:
         """Schedule the rest of a step's injections, the first of which was at `start`."""
-        self._steps[place] = step
+        if step.args.is_ended_by(HealStep):
+            last = start + (injections - 1) * step.args.period
+            self._context.lasting.recurs_until[step.identity(place).name] = last
         self._schedule(step, place, start, injections - 1)
-
-    def stop(self, args: StepKind) -> None:
-        """Stop the recurring faults that a step heals."""
-        self._steps = {place: step for place, step in self._steps.items() if not args.heals(step)}
 
     def _schedule(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
         """Schedule the next injection of a recurring fault, if any remain."""
-        due = previous + step.args.period
+        run, due = self._context.for_step(step.identity(place)), previous + step.args.period
 
         async def inject() -> None:
-            if place not in self._steps:
+            if step.args.is_ended_by(HealStep) and run.step.name not in run.lasting.recurs_until:
                 return
-            start = self._backend.now
-            # Skip a round in which another step has killed or paused the target.
-            with suppress(UsageError):
+            start = run.backend.now
+            try:
                 self._log.report_step(step, place, start, await self._execute(step, place))
+            except UsageError as error:  # Another step may have killed or paused the target.
+                run.note_no_effect(str(error))
             self._schedule(step, place, due, remaining - 1)
 
         if remaining > 0:
-            self._agenda.add(due, f"{place} ({step.word})", inject)
+            run.agenda.add(due, run.step.title, inject)

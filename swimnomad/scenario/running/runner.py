@@ -34,7 +34,6 @@ from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.running.traffic import TrafficMeter
 from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.active_faults import StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
 from swimnomad.scenario.steps.base.check import Condition
@@ -205,7 +204,6 @@ class Run[B: Backend]:
         if args.RUNS_STEPS:
             return await self._run_inner_steps(step, label, place)
         hit = await self._execute(step, place)
-        self._recurring.stop(args)
         if args.period:
             self._recurring.add(step, place, start, self._injections(step, start))
         return hit
@@ -234,16 +232,13 @@ class Run[B: Backend]:
         """
         args, start, faults = step.args, self.backend.now, self.facts.faults.all
         known = len(faults)
-        identity = StepIdentity(
-            step.id or f"step-{place}", f"{place} ({step.word})", args.fault_kind
-        )
-        context = self._context.for_step(identity, step.id)
+        context = self._context.for_step(step.identity(place), step.id)
         if not args.RESOLVES_TARGETS:
             await self._wait_for_election(args)
             args = await context.settled(args)
         hit = await args.do(context, place)
         context.note_hit(hit)
-        self.log.note_execution(step.args, start, hit, faults[known:])
+        self.log.note_execution(step.args, context.step.title, start, hit, faults[known:])
         self.lateness.note_execution(step, place, self.log.executed[-1])
         return hit
 

@@ -36,12 +36,17 @@ class StepLog:
         """The steps whose faults are active, as last reported."""
 
     def note_execution(
-        self, args: StepKind, start: float, hit: tuple[str, ...], faults: Sequence[Fault]
+        self,
+        args: StepKind,
+        title: str,
+        start: float,
+        hit: tuple[str, ...],
+        faults: Sequence[Fault],
     ) -> None:
         """Record one execution. `faults` are all that have been injected since its start."""
         # Other steps may have injected faults while this one was waiting.
         caused = (fault for fault in faults if _is_caused_by(fault, args, hit))
-        self.executed.append(ExecutedStep(args, start, hit, next(caused, None)))
+        self.executed.append(ExecutedStep(args, start, hit, next(caused, None), title))
         if args.CHANGES_MEMBERS:
             self._stream.emit(MembersChanged(start, word_of(type(args))))
 
@@ -51,7 +56,7 @@ class StepLog:
             return
         length = step.args.length
         end = start + length if length else None
-        name = step.id or f"step-{place}"
+        name = step.identity(place).name
         if step.args.is_ended_by(HealStep) and name not in self._lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
         members = tuple(node for node in hit if node not in self._facts.clients.lives)

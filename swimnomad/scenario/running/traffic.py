@@ -101,4 +101,7 @@ class TrafficMeter:
         from swimnomad.sim.cpu_limit import estimated_cpu, is_mostly_udp
 
         swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
-        return estimated_cpu(messages, swim) if is_mostly_udp(messages, size, connections) else None
+        cpu = estimated_cpu(messages, swim)
+        # The estimate assumes that every message is read at once, which a throttled node cannot do.
+        keeps_up = cpu <= self._facts.nodes.lowest_cpu_limit
+        return cpu if keeps_up and is_mostly_udp(messages, size, connections) else None

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping
-from functools import partial
+from functools import lru_cache, partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.prose import plural
 from swimnomad.protocol.serf.config import UPDATE_BYTES_MAX, UPDATE_BYTES_MIN, UPDATES_MAX
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Size, Targets
+from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.steps.base.agenda import nothing, to_nanoseconds
 from swimnomad.scenario.steps.base.backend import ability
+from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.step import StepKind
-from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import ROUNDING
 from swimnomad.scenario.steps.base.survey import Survey
 
@@ -32,10 +35,10 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
     """Gossips an application's updates of `size` bytes, while the following steps run.
 
     It sends `count` updates at once (default: 1), or `rate` per second, `for` a time or until it
-    has sent `count`. Each comes from a random running node of `target` (default: all). With `keys`,
-    the updates take that many keys in turn, and each replaces the previous one with its key. On a
-    product with Serf, they are user events with a payload of `size` bytes. `size` can be from 16
-    to 65,000.
+    has sent `count`. Each comes from a random running node of `target` (default: all), which
+    includes replacements and nodes that start later. With `keys`, the updates take that many keys
+    in turn, and each replaces the previous one with its key. On a product with Serf, they are user
+    events with a payload of `size` bytes. `size` can be from 16 to 65,000.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True
@@ -58,6 +61,10 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
         if self.rate and self.lasting:
             return max(int(self.lasting * self.rate + ROUNDING), 1)
         return self.count or 1
+
+    @property
+    def round_noun(self) -> str:
+        return "update"
 
     @property
     def length(self) -> float:
@@ -96,16 +103,23 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule the updates. The sender of each is picked when it is due."""
-        names, nodes = run.choose(self.target), run.facts.nodes
+        nodes = run.facts.nodes
+        chosen = nodes.numbering.set_of(run.choose(self.target))
         backend, start = run.backend, run.backend.now
         rng = random.Random(run.rng.getrandbits(64))
+        matching = TargetNodes([one for one in self.target if not is_random(one)], run.facts)
+
+        @lru_cache(maxsize=1)
+        def senders_among(running: NodeSet) -> NodeSet:
+            successors = (nodes.successor(name) for name in nodes.successors if name in chosen)
+            return (chosen | nodes.numbering.set_of(successors) | matching.nodes()) & running
 
         def send(number: int) -> None:
-            sender = rng.choice(names)
-            if nodes.lives[sender] != "running":
-                if not (running := nodes.numbering.set_of(names) & nodes.with_life("running")):
-                    return
-                sender = running[rng.randrange(len(running))]
+            if not (senders := senders_among(nodes.with_life("running"))):
+                run.note_no_effect(NONE_RUNNING)
+                return
+            run.note_round()
+            sender = rng.choice(senders)
             key = None if self.keys is None else number % self.keys
             ability(backend, Broadcasting).send_update(sender, place, self.size, key)
 
@@ -117,7 +131,7 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
 
         if self.rate:
             await send_at_rate(0, self.rate)
-            run.agenda.add(start + self.length, f"{place} (broadcast)", nothing, disturbs=False)
+            run.agenda.add(start + self.length, run.step.title, nothing, disturbs=False)
         else:
             for number in range(self.updates):
                 send(number)

@@ -422,6 +422,12 @@ class HealStep(StepKind, frozen=True, tag="heal"):
                 yield Problem(key, f"unknown step ID {one!r}; expected one of {allowed}")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        active = run.lasting.steps_to_heal()
+        if not (self.step or active):
+            run.note_no_effect("there was no active fault that it can end")
+        for step in self.step:
+            if step not in active:
+                run.note_no_effect(f'the fault "{step}" had already ended')
         return await run.lasting.heal(self.step)
 
     def heals(self, step: TimedStep) -> bool:

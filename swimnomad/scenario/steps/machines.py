@@ -112,7 +112,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
         if self.cpu is None:
             await ability(run.backend, Starvation).starve(name, self.delay)
         else:
-            await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
+            await run.limit_cpu(name, self.cpu)
 
     async def undo(self, run: StepContext, name: str) -> None:
         if run.facts.nodes.is_live(name) or name in run.facts.nodes.leaving:

@@ -22,7 +22,7 @@ from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.base.backend import AddressReuse, ForcedLeaves, Growth, ability
 from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
-from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, wait_until_stopped
@@ -53,6 +53,9 @@ class JoinStep(StepKind, frozen=True, tag="join"):
             from swimnomad.scenario.steps.raft_clusters import check_join
 
             check_join(run, (*names, *seeds))
+        statuses = (facts.lists.tables.status(name, seed) for name in names for seed in seeds)
+        if facts.lists.converged_since is not None and all(seen == "alive" for seen in statuses):
+            run.note_no_effect(f"{some_names(names)} had already joined")
         await run.backend.join(names, seeds)
         return names
 
@@ -119,8 +122,12 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         now = run.backend.now
         if run.facts.nodes.is_live(name):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
-        has_left = "left" in run.facts.lists.tables.peers_by_status(name)
-        run.stream.emit(ForcedOut(now, name, self.PRUNES, has_left))
+        statuses = run.facts.lists.tables.peers_by_status(name).keys()
+        if statuses <= {"none"}:
+            run.note_no_effect(f"no peer listed {name}")
+        elif statuses <= {"none", "left"} and not self.PRUNES:
+            run.note_no_effect(f"its peers already listed {name} as left")
+        run.stream.emit(ForcedOut(now, name, self.PRUNES, has_left="left" in statuses))
         await ability(run.backend, ForcedLeaves).force_leave(by, name, prune=self.PRUNES)
 
 
@@ -255,6 +262,10 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         return 1 if self.rate else nodes
 
     @property
+    def round_noun(self) -> str:
+        return "replacement" if self.rate else ""
+
+    @property
     def span(self) -> float:
         """Seconds until the step starts to stop its last node."""
         return self.length + self.overlap
@@ -305,7 +316,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         async def replace_one(name: str) -> None:
             await replace(once, target=(name,)).do(inner, place)
 
-        replace_steadily(run, names, times, f"{place} (replace)", replace_one)
+        replace_steadily(run, names, times, replace_one)
 
     async def _boot_successor(self, run: StepContext, name: str) -> None:
         nodes, takes_address = run.facts.nodes, self.address == "same"
@@ -361,6 +372,10 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         return 1
 
     @property
+    def round_noun(self) -> str:
+        return "departure"
+
+    @property
     def stops_processes(self) -> bool:
         return self.how != "pause"
 
@@ -396,12 +411,15 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         running = run.facts.nodes.with_life("running")
         try:
             selected = selections((await run.settled(self)).target)
-        except UsageError:  # There is no leader at the moment.
+        except UsageError as error:  # There is no leader at the moment.
+            run.note_no_effect(str(error))
             return
         candidates = selected.nodes() & running
         if not candidates or len(running) < 2:
+            run.note_no_effect("it spares the last running node" if candidates else NONE_RUNNING)
             return
         name = run.rng.choice(candidates)
+        run.note_round(name)
         kinds: dict[str, type[KillStep | GracefulLeaveStep | PauseStep]] = {
             "kill": KillStep,
             "leave": GracefulLeaveStep,

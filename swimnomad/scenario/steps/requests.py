@@ -197,7 +197,8 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
     def text(self, who: str) -> str:
         source = f" from {', '.join(self.source)}" if self.source else ""
-        return f"send {plural(self.rate, 'client request')} per second{source}"
+        at_most = "up to " if self.clients else ""
+        return f"send {at_most}{plural(self.rate, 'client request')} per second{source}"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule all requests. Each one's kind and server are picked when it is due."""
@@ -227,6 +228,8 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
         if turns:
             backend.do_at(start, partial(send, 0))
+        else:
+            run.note_no_effect("`for` is too short for one request at this `rate`")
         # By then the last request has been answered, or has timed out.
         end = start + self.lasting + ANSWER_TIME
         run.agenda.add(end, title, nothing, disturbs=False)
@@ -297,4 +300,6 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
     count: int = 3
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
+        if not run.facts.nodes.is_live(name):
+            run.note_no_effect(f"{name} was not running")
         await ability(run.backend, Forgery).announce(name, self.count)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
@@ -34,17 +34,17 @@ class ServerControl(Protocol):
 
 
 class Servers(Protocol):
-    """The Raft servers of such a backend."""
+    """The Raft servers of such a backend. `on_refusal` gets the reason if a request is rejected."""
 
     async def next_event(self, event: RaftEvent, limit: float) -> str | None:
         """Return the next server that has this event, or None at the time `limit`."""
         ...
 
-    def transfer_leadership(self, name: str) -> None:
+    def transfer_leadership(self, name: str, on_refusal: Callable[[str], None]) -> None:
         """Ask the leader of a server's region to hand over to it."""
         ...
 
-    def remove_peer(self, name: str) -> None:
+    def remove_peer(self, name: str, on_refusal: Callable[[str], None]) -> None:
         """Ask the leader of a server's region to remove it from Raft."""
         ...
 
@@ -79,6 +79,8 @@ class AwaitRaftStep(StepKind, frozen=True, tag="await-raft"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         name = await _servers(run).next_event(self.event, run.backend.now + self.limit)
+        if name is None:
+            run.note_no_effect(f"there was no such event within {show_seconds(self.limit)}")
         return run.choose((name or "random",), among=run.facts.nodes.places.servers)
 
 
@@ -97,7 +99,7 @@ class TransferLeadershipStep(PeerStep, frozen=True, tag="transfer-leadership"):
     TEXT: ClassVar[str] = "transfer leadership to {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        _servers(run).transfer_leadership(name)
+        _servers(run).transfer_leadership(name, run.note_no_effect)
 
 
 class RemovePeerStep(PeerStep, frozen=True, tag="remove-peer"):
@@ -107,7 +109,7 @@ class RemovePeerStep(PeerStep, frozen=True, tag="remove-peer"):
     TEXT: ClassVar[str] = "remove {who} from Raft"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        _servers(run).remove_peer(name)
+        _servers(run).remove_peer(name, run.note_no_effect)
 
 
 class RecoverStep(StepKind, frozen=True, tag="recover"):

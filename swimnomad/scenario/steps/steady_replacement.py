@@ -13,7 +13,6 @@ def replace_steadily(
     run: StepContext,
     names: Sequence[str],
     times: Sequence[float],
-    title: str,
     replace_one: Callable[[str], Awaitable[object]],
 ) -> None:
     """Replace one node at each time, in random order. After the last, its successors follow."""
@@ -27,6 +26,7 @@ def replace_steadily(
                 "more nodes"
             )
         in_progress.add(first)
+        run.note_round(first)
         try:
             await replace_one(name)
         finally:
@@ -34,4 +34,4 @@ def replace_steadily(
 
     for turn, time in enumerate(times):
         action = partial(replace_next, order[turn % len(order)])
-        run.agenda.add(time, title, action, is_background=True)
+        run.agenda.add(time, run.step.title, action, is_background=True)

@@ -425,10 +425,10 @@ class StepMethods[T]:
         """Gossips an application's updates of `size` bytes, while the following steps run.
 
         It sends `count` updates at once (default: 1), or `rate` per second, for a `duration` or
-        until it has sent `count`. Each comes from a random running node of `target` (default: all).
-        With `keys`, the updates take that many keys in turn, and each replaces the previous one
-        with its key. On a product with Serf, they are user events with a payload of `size` bytes.
-        `size` can be from 16 to 65,000.
+        until it has sent `count`. Each comes from a random running node of `target` (default: all),
+        which includes replacements and nodes that start later. With `keys`, the updates take that
+        many keys in turn, and each replaces the previous one with its key. On a product with Serf,
+        they are user events with a payload of `size` bytes. `size` can be from 16 to 65,000.
         """
         return self._step(StepSpec("broadcast", {
             "count": count, "size": size, "rate": rate, "for": timed(duration), "keys": keys,

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Literal
 
-from swimnomad.errors import UsageError
-from swimnomad.protocol.cluster_events import ignore
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, ConfigurationChanged, ElectionStarted
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm
@@ -18,6 +18,11 @@ from swimnomad.sim.servers.recovery import recovery_problem
 from swimnomad.sim.servers.server import SimServer
 
 EVENTS = {"election": ElectionStarted, "leader": BecameLeader, "peers": ConfigurationChanged}
+
+
+def _on_answer(on_refusal: Callable[[str], None], answer: object) -> None:
+    if isinstance(answer, OperationError) and not answer.may_have_happened:
+        on_refusal(str(answer))
 
 
 class SimServers:
@@ -39,25 +44,31 @@ class SimServers:
         self._servers.observers.remove(observe)
         return found[0] if found else None
 
-    def transfer_leadership(self, name: str) -> None:
-        for leader, server_id in self._leaders_of(name):
-            leader.core.transfer_leadership(server_id, ANSWER_TIME, ignore)
+    def transfer_leadership(self, name: str, on_refusal: Callable[[str], None]) -> None:
+        for leader, server_id in self._leaders_of(name, on_refusal):
+            leader.core.transfer_leadership(server_id, ANSWER_TIME, partial(_on_answer, on_refusal))
 
-    def remove_peer(self, name: str) -> None:
-        for leader, server_id in self._leaders_of(name):
-            leader.core.remove_server(server_id, ANSWER_TIME, ignore)
+    def remove_peer(self, name: str, on_refusal: Callable[[str], None]) -> None:
+        for leader, server_id in self._leaders_of(name, on_refusal):
+            leader.core.remove_server(server_id, ANSWER_TIME, partial(_on_answer, on_refusal))
         if budget := self._servers.budgets.get(self._facts.nodes.regions[name]):
             budget.note_loss()
 
-    def _leaders_of(self, name: str) -> Iterator[tuple[SimServer, str]]:
-        """Yield each server that claims to lead a server's region, and the latter's Raft ID."""
+    def _leaders_of(
+        self, name: str, on_refusal: Callable[[str], None]
+    ) -> list[tuple[SimServer, str]]:
+        """Return each server that claims to lead a server's region, and the latter's Raft ID."""
         if (server := self._cluster.server(name)) is None:
             raise UsageError(f"{name} is not a server")
-        for other in list(self._servers.running.values()):
-            if other.leads and self._facts.nodes.pool_of(other.name) == self._facts.nodes.pool_of(
-                name
-            ):
-                yield other, server.node.config.id
+        pool_of = self._facts.nodes.pool_of
+        leaders = [
+            (other, server.node.config.id)
+            for other in self._servers.running.values()
+            if other.leads and pool_of(other.name) == pool_of(name)
+        ]
+        if not leaders:
+            on_refusal("there was no leader")
+        return leaders
 
     def repair_of(self, name: str) -> Literal["same", "empty", "empty-log"]:
         if self._cluster.is_copy(name):

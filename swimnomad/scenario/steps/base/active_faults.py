@@ -80,6 +80,8 @@ class LastingFaults:
         self.facts = self.stream.facts
         self.stream.listen(NodeAdded, self._admit)
         self._takes_rules = self.backend if isinstance(self.backend, LinkRules) else None
+        self.recurs_until: dict[str, float] = {}
+        """The time of the last round of each recurring fault that `heal` can still end."""
         self._turns = 0
         self._logged: dict[Cause, int] = {}
         """The index of each active fault in the run's `FaultLog`."""
@@ -148,6 +150,8 @@ class LastingFaults:
 
     async def heal(self, steps: Sequence[str]) -> tuple[str, ...]:
         """End the faults of these steps, or of all steps; return the nodes whose links healed."""
+        for step in steps or list(self.recurs_until):
+            self.recurs_until.pop(step, None)
         rules = [
             name
             for step in dict.fromkeys(steps or (cause.step.name for cause in self._causes.values()))
@@ -290,6 +294,11 @@ class LastingFaults:
     def steps_in_force(self) -> dict[str, None]:
         """Return the IDs, or generated names, of the steps that have active faults."""
         return {cause.step.name: None for cause in self._active_causes()}
+
+    def steps_to_heal(self) -> set[str]:
+        """Return the steps whose faults are active, or will recur."""
+        recurring = (step for step, last in self.recurs_until.items() if last > self.backend.now)
+        return {*self.steps_in_force(), *recurring}
 
     def isolated(self) -> dict[str, None]:
         """Return the members that cannot reach most of the others.

@@ -13,6 +13,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.spec.units import show_seconds, show_short
+from swimnomad.scenario.steps.base.active_faults import StepIdentity
 from swimnomad.scenario.steps.base.check import CheckKind, Condition
 from swimnomad.scenario.steps.base.check_context import target_text
 from swimnomad.scenario.steps.base.keywords import word_of
@@ -134,6 +135,11 @@ class TimedStep(Value, frozen=True):
     def word(self) -> str:
         """The name of the step in scenario files."""
         return word_of(type(self.args))
+
+    def identity(self, place: str) -> StepIdentity:
+        """Return the identity of the step at a position in its file, such as `2` or `2.1`."""
+        title = f"{place} ({self.word})"
+        return StepIdentity(self.id or f"step-{place}", title, self.args.fault_kind)
 
     def text(self, nodes: Sequence[str]) -> str:
         """Return a short description of the step, such as `pause node-1 for 5 s`."""

@@ -13,7 +13,8 @@ import msgspec
 from swimnomad.base.names import OUTSIDE
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.facts.nodes import LabelChanged, NodeAdded, NodesChosen
+from swimnomad.scenario.facts.nodes import CpuLimited, LabelChanged, NodeAdded, NodesChosen
+from swimnomad.scenario.facts.steps import NothingDone, RoundDone
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
@@ -35,6 +36,8 @@ from swimnomad.scenario.steps.base.backend import (
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
 """Maximum number of running nodes that a started or restarted node joins."""
+NONE_RUNNING = "no node of its target was running"
+"""A reason for `StepContext.note_no_effect`."""
 
 
 class _SettingsByNode(dict[str, NodeSettings]):
@@ -86,6 +89,14 @@ class StepContext:
         """Record the step's nodes early, since running checks may refer to them."""
         if self._step_id:
             self.stream.emit(NodesChosen(self.backend.now, self._step_id, tuple(names)))
+
+    def note_round(self, *names: str) -> None:
+        """Record that a step with a `round_noun` has done one round, to these nodes."""
+        self.stream.emit(RoundDone(self.backend.now, self.step.title, names))
+
+    def note_no_effect(self, reason: str) -> None:
+        """Record that the step, or its current round or node, changes nothing."""
+        self.stream.emit(NothingDone(self.backend.now, self.step.title, reason))
 
     def set_life(self, name: str, life: Life, place: str = "") -> None:
         """Emit the new state of a process. Do that first, since real nodes may react at once."""
@@ -204,11 +215,13 @@ class StepContext:
         await self.limit_cpu(name)
         await self.lasting.install()
 
-    async def limit_cpu(self, name: str) -> None:
-        """Apply the CPU limit of a node's group, if it has one, to its current process."""
-        group = self.cluster.group_named(self.facts.nodes.places.groups.get(name, ""))
-        if group.cpu is not None:
-            await ability(self.backend, CpuLimits).limit_cpu(name, group.cpu)
+    async def limit_cpu(self, name: str, share: float | None = None) -> None:
+        """Limit a node's process to a fraction of a CPU; by default, to its group's limit."""
+        if share is None:
+            share = self.cluster.group_named(self.facts.nodes.places.groups.get(name, "")).cpu
+        if share is not None:
+            self.stream.emit(CpuLimited(self.backend.now, share))
+            await ability(self.backend, CpuLimits).limit_cpu(name, share)
 
     async def settled[Args: msgspec.Struct](self, args: Args) -> Args:
         """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.

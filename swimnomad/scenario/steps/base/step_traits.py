@@ -211,6 +211,11 @@ class StepTraits(Value, frozen=True, rename=_key):
         return 1
 
     @property
+    def round_noun(self) -> str:
+        """The term for one of its rounds, if it reports each with `StepContext.note_round`."""
+        return ""
+
+    @property
     def span(self) -> float:
         """Seconds until all effects of one injection have expired."""
         return self.length

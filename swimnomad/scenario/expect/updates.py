@@ -54,7 +54,7 @@ class DeliveredCheck(CheckKind, tag="delivered"):
             yield Problem(key, "is decided at the end; to limit each update's delay, use `within`")
         if self.within == 0:
             yield Problem(f"{key}.within", "must be greater than 0s")
-        if not any(one.updates for one in survey.steps.values()):
+        if not survey.updates:
             yield Problem(f"{key}.delivered", "needs a `broadcast` step")
 
     def expected(self) -> str:

@@ -13,7 +13,7 @@ step can refer to nodes and IDs that an earlier step introduced.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -23,6 +23,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.products.program import Program
+from swimnomad.protocol.serf.config import UPDATES_MAX
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
@@ -55,7 +56,7 @@ from swimnomad.scenario.spec.targets import (
     random_pick,
     rewritten,
 )
-from swimnomad.scenario.spec.units import is_duration
+from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
@@ -65,6 +66,7 @@ from swimnomad.scenario.steps.loops import (
     EACH,
     all_steps,
     earliest_start,
+    minimum_length,
 )
 
 if TYPE_CHECKING:
@@ -156,7 +158,19 @@ class Validator(StepSurvey):
     def _next_step(self, step: TimedStep, key: str) -> Problems:
         yield from self._step(step, key, is_repeated=False)
         self._last = step.args
-        self._executed += self._count((step,))
+        runs = list(self._runs((step,)))
+        self._executed += sum(times * args.rounds for args, times in runs)
+        before = self.updates
+        self.updates += sum(times * args.updates for args, times in runs)
+        if before <= UPDATES_MAX < self.updates:
+            text = f"a run can send up to {UPDATES_MAX:,} updates, got {self.updates:,}"
+            yield Problem(f"{key}.{step.word}", text)
+        most, limit = DURATION_MAX, "a week without `skip-idle: true`"
+        if self.scenario.skip_idle:
+            most, limit = PERIOD_MAX, "ten years"
+        if (seconds := self._planned_time(step.args)) > most:
+            text = f"a step can last at most {limit}, got {seconds / 86_400:,.1f} days"
+            yield Problem(f"{key}.{step.word}", text)
 
     def _too_many_steps(self) -> Problems:
         if self._executed > STEPS_MAX:
@@ -261,17 +275,31 @@ class Validator(StepSurvey):
         if label:
             yield from unsupported(self._programs, "labels", f"{key}.label")
 
-    def _count(self, steps: Iterable[TimedStep]) -> int:
-        """Return how many steps are executed, counting every round, batch and recurrence."""
-        total = 0
+    def _runs(self, steps: Iterable[TimedStep], times: int = 1) -> Iterator[tuple[StepKind, int]]:
+        """Yield each step and inner step, with how often its loops and recurrences execute it."""
         for step in steps:
             args = step.args
-            total += args.injections(self.scenario.duration) * args.rounds
-            if args.inner_steps:
-                nodes = len(self.matching(args.subjects)) or len(self.names)
-                times = sum(rounds.times for rounds in args.inner_rounds(nodes))
-                total += times * self._count(args.inner_steps)
-        return total
+            yield args, times * args.injections(self.scenario.duration)
+            yield from self._runs(args.inner_steps, times * self._loop_rounds(args))
+
+    def _size(self, args: StepKind) -> int:
+        """Return the number of nodes that a loop or a rollout may select."""
+        return len(self.matching(args.subjects)) or len(self.names)
+
+    def _loop_rounds(self, args: StepKind) -> int:
+        rounds = args.inner_rounds(self._size(args)) if args.inner_steps else ()
+        return sum(one.times for one in rounds)
+
+    def _planned_time(self, args: StepKind) -> float:
+        """Return the longest time that a step's rounds, or those of any inner step, are to take."""
+        recurrences = (args.injections(self.scenario.duration) - 1) * args.period
+        times = [args.length, args.minimum_length, recurrences]
+        if args.RUNS_STEPS:
+            wait = args.inner_wait if isinstance(args.inner_wait, float) else 0.0
+            rounds = self._loop_rounds(args)
+            times.append(rounds * minimum_length(args.inner_steps) + (rounds - 1) * wait)
+            times.append(args.usual_length(self._size(args)))
+        return max(*times, *(self._planned_time(step.args) for step in args.inner_steps))
 
     def inner_problems(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:
         if not steps:

@@ -53,6 +53,9 @@ SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
     | {LIFEGUARD: bool}
 )
 """The type of each setting."""
+DURATION_SETTINGS = frozenset(
+    name for name, kind in SETTING_KINDS.items() if kind in (Duration, Duration | None)
+)
 
 
 USUAL: Mapping[str, object] = MappingProxyType({"coordinates": False})

@@ -21,15 +21,17 @@ from swimnomad.products.agent_settings import (
 )
 from swimnomad.products.product import VERSION
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
-from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
+from swimnomad.protocol.gossip_settings import SECONDS_MIN, gossip_settings, serf_settings
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.settings import override_problems
+from swimnomad.scenario.spec.settings import DURATION_SETTINGS, override_problems
 from swimnomad.scenario.spec.targets import is_name, is_random, matching
+from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.spec.validate_names import initial_name_problems
 from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
@@ -57,6 +59,9 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     if not 0 < cluster.scale <= 1000:
         text = f"expected a number above 0 and at most 1000, got {cluster.scale:g}"
         yield Problem("cluster.scale", text)
+    else:
+        yield from _scale_problems(cluster)
+    yield from _interval_problems(cluster.rejoin, "cluster.rejoin")
     if cluster.regions and not capabilities(on).is_simulated:
         text = f"not supported on {on}; use nodes or zones"
         yield Problem("cluster.regions", text, is_about_runs=True)
@@ -82,6 +87,21 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         yield Problem("cluster.overrides.advertise_addr", text)
     if cluster.labels:
         yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
+
+
+def _interval_problems(seconds: object, key: str) -> Problems:
+    """Yield an error for a timer so short that simulated time would hardly advance."""
+    if isinstance(seconds, float) and 0 < seconds < SECONDS_MIN:
+        yield Problem(key, f"must be at least 1ms, got {write_duration(seconds)}")
+
+
+def _scale_problems(cluster: ScenarioCluster) -> Problems:
+    for name, value in profile_settings(cluster.profile, cluster.scale).items():
+        is_scaled = name in DURATION_SETTINGS and name not in cluster.settings
+        if is_scaled and any(_interval_problems(value, name)):
+            text = f"must leave `{name}` at least 1ms, got {cluster.scale:g}"
+            yield Problem("cluster.scale", text)
+            return
 
 
 def _app(cluster: ScenarioCluster, on: str) -> Problems:
@@ -238,6 +258,8 @@ def setting_problems(
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
+    for name in filter(DURATION_SETTINGS.__contains__, overrides):
+        yield from _interval_problems(overrides[name], f"{key}.{name}")
     for name in (*HEARTBEAT_TYPES, *SNAPSHOT_TYPES, *_POSITIVE):
         if isinstance(value := overrides.get(name), int | float) and value <= 0:
             yield Problem(f"{key}.{name}", "must be greater than 0")

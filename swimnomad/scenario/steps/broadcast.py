@@ -18,7 +18,7 @@ from swimnomad.scenario.steps.base.backend import ability
 from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
-from swimnomad.scenario.steps.base.step_traits import ROUNDING
+from swimnomad.scenario.steps.base.step_traits import rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
 
 
@@ -59,7 +59,7 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
     @property
     def updates(self) -> int:
         if self.rate and self.lasting:
-            return max(int(self.lasting * self.rate + ROUNDING), 1)
+            return max(rounds_in(self.lasting * self.rate), 1)
         return self.count or 1
 
     @property
@@ -79,13 +79,10 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
             yield Problem(key, "with `rate`, expected exactly one of `for` and `count`")
         elif self.lasting and not self.rate:
             yield Problem(f"{key}.for", "requires `rate`, the number of updates per second")
-        total = self.updates + sum(one.updates for one in survey.steps.values() if one is not self)
-        if total > UPDATES_MAX:
-            yield Problem(key, f"a run can send up to {UPDATES_MAX:,} updates, got {total:,}")
         if not UPDATE_BYTES_MIN <= self.size <= UPDATE_BYTES_MAX:
             text = f"expected {UPDATE_BYTES_MIN}B to {UPDATE_BYTES_MAX}B, got {self.size}B"
             yield Problem(f"{key}.size", text)
-        elif text := size_problem(survey.cluster, self.size, total):
+        elif text := size_problem(survey.cluster, self.size, survey.updates + self.updates):
             yield Problem(f"{key}.size", text)
         product = survey.cluster.definition
         if self.keys and product.serf:

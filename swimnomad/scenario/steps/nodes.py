@@ -23,7 +23,7 @@ from swimnomad.scenario.steps.base.backend import AddressReuse, ForcedLeaves, Gr
 from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
-from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
+from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, wait_until_stopped
 
@@ -256,7 +256,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
 
     @property
     def rounds(self) -> int:
-        return max(int(self.length * (self.rate or 0.0) + ROUNDING), 1)
+        return max(rounds_in(self.length * (self.rate or 0.0)), 1)
 
     def nodes_per_round(self, nodes: int) -> int:
         return 1 if self.rate else nodes
@@ -366,7 +366,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
 
     @property
     def rounds(self) -> int:
-        return int(self.lasting / self.every + ROUNDING) if self.every else 0
+        return rounds_in(self.lasting / self.every) if self.every else 0
 
     def nodes_per_round(self, nodes: int) -> int:
         return 1

@@ -23,7 +23,7 @@ from swimnomad.scenario.steps.base.agenda import nothing, to_nanoseconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, UserEvents, ability
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
-from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
+from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
 
 KEY_ATTEMPTS_MAX = 20
@@ -217,7 +217,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
             self.source or ("*",),
         )
         run.stream.emit(WorkloadStarted(start, workload))
-        turns = int(self.lasting * self.rate + ROUNDING)
+        turns = rounds_in(self.lasting * self.rate)
 
         async def send(turn: int) -> None:
             await clients.turn()

@@ -1,4 +1,4 @@
-"""The limits apply to the most nodes that a run has at once, wherever they are started."""
+"""The limits on a run's nodes, updates and timers apply wherever a file sets them."""
 
 import time
 
@@ -7,10 +7,13 @@ import yaml
 
 from swimnomad import Simulation
 from swimnomad.errors import ConfigError
+from swimnomad.products.agent_settings import DSKIT_TYPES
 from swimnomad.scenario.files import capacity
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec import limits
+from swimnomad.scenario.spec.settings import DURATION_SETTINGS
+from swimnomad.sim.tcp_packets import TCP_TYPES
 from swimnomad.tools.served.description import describe
 
 SERVERS = "cluster: {nodes: 40, raft: true}"
@@ -138,3 +141,59 @@ def test_long_list_of_names_is_refused_faster_than_pyyaml_parses_it(tmp_path, ke
     text = f"cluster: {{{key}: [{', '.join(f'c{number}' for number in range(90_000))}]}}"
     (path := tmp_path / "many.yaml").write_text(text)
     assert cpu_seconds(refuse) < cpu_seconds(lambda: yaml.compose(text, yaml.SafeLoader))
+
+
+POOL = "cluster: {product: memberlist, nodes: 20}"
+TOO_LONG, TOO_MANY = "at most a week without `skip-idle: true`", "up to 1,000,000 updates"
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(
+    ("steps", "error"),
+    [
+        (["broadcast: {rate: 1e-9, count: 3}"], TOO_LONG),
+        (["broadcast: {rate: 1e-320, count: 3}"], TOO_LONG),
+        (["repeat: {times: 1, steps: [broadcast: {rate: 1e-9, count: 3}]}"], TOO_LONG),
+        (["repeat: {times: 8, every: 1d, steps: [broadcast: 1]}"], TOO_LONG),
+        (["rolling: {wait: 1d, steps: [restart: each]}"], TOO_LONG),
+        (["rolling: {steps: [{after: 1d, restart: each}]}"], TOO_LONG),
+        (["pause: {target: node-1, for: 1s, every: 1d, times: 9}"], TOO_LONG),
+        (["repeat: {times: 1000, steps: [broadcast: 1001]}"], f":3: .*{TOO_MANY}, got 1,001,000"),
+        (["rolling: {steps: [restart: each, broadcast: 50001]}"], TOO_MANY),
+        (["repeat: {times: 1000, steps: [broadcast: 1000]}", "broadcast: 1"], f":4: .*{TOO_MANY}"),
+        (["broadcast: {rate: 1e12, for: 1m}"], TOO_MANY),
+        (["replace: {target: '*', rate: 2000, for: 1m}"], "at most 100000 steps"),
+        ([f"churn: {{every: 0.{'0' * 320}1s}}"], "at most 100000 steps"),
+    ],
+    ids=lambda value: str(value)[:60],
+)
+def test_limits_of_a_run_count_all_rounds(steps, error, on):
+    with pytest.raises(ConfigError, match=error):
+        load(POOL, *steps, on=on)
+
+
+def test_rollout_of_more_than_a_week_needs_skip_idle():
+    with pytest.raises(ConfigError, match=TOO_LONG):
+        load(POOL, "rollout: {pause: 1d}")
+    assert load(f"{POOL}\nskip-idle: true", "rollout: {pause: 1d}").skip_idle
+
+
+@pytest.mark.parametrize("name", sorted(DURATION_SETTINGS))
+def test_no_setting_is_shorter_than_a_millisecond(name):
+    product = "product: loki, " if name in {**DSKIT_TYPES, **TCP_TYPES} else ""
+    with pytest.raises(ConfigError, match=f"overrides.{name}: must be at least 1ms, got "):
+        load(f"cluster: {{{product}overrides: {{{name}: 999us}}}}", "kill: node-1")
+
+
+@pytest.mark.parametrize(
+    ("cluster", "step"),
+    [
+        ("product: memberlist, rejoin: 1us", "kill: node-1"),
+        ("scale: 0.001", "kill: node-1"),
+        ("groups: {a: {nodes: 1, overrides: {gossip_interval: 1us}}}", "kill: node-1"),
+        ("nodes: 3", "restart: {target: node-1, overrides: {gossip_interval: 1us}}"),
+    ],
+)
+def test_no_timer_is_shorter_than_a_millisecond(cluster, step):
+    with pytest.raises(ConfigError, match="at least 1ms"):
+        load(f"cluster: {{{cluster}}}", step)

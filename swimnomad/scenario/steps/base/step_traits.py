@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Iterator, Mapping
 from typing import ClassVar, Literal, NamedTuple
 
@@ -18,6 +19,11 @@ ROUNDING = 1e-9
 Requirement = Literal["links", "delays", "tcp-loss", "cgroup", "strace", "small-disk", "growth"]
 """What real hosts must provide for a step. `delays` is a process that carries their packets, and
 `growth` the ability to start a node with other addresses."""
+
+
+def rounds_in(amount: float) -> int:
+    """Round a number of rounds down. An overflow gives a number that every limit rejects."""
+    return int(min(amount + ROUNDING, sys.maxsize))
 
 
 def _key(field: str) -> str:
@@ -203,7 +209,8 @@ class StepTraits(Value, frozen=True, rename=_key):
         """Return how many times the step runs, with `remaining` seconds of `duration` left."""
         if not self.period:
             return 1
-        return getattr(self, "times", None) or max(math.ceil(remaining / self.period - ROUNDING), 1)
+        rounds = min(remaining / self.period, sys.maxsize)
+        return getattr(self, "times", None) or max(math.ceil(rounds - ROUNDING), 1)
 
     @property
     def rounds(self) -> int:

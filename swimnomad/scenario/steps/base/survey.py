@@ -36,6 +36,8 @@ class Survey:
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, StepTraits] = {}
         """The steps so far by ID."""
+        self.updates = 0
+        """The number of updates that the steps so far send, including repetitions."""
         self.stopped: set[str] = set()
         """The nodes that the steps so far may have stopped. They do not count towards a limit."""
 

@@ -27,3 +27,16 @@ class HeartbeatSettings(Value, frozen=True, kw_only=True):
     grace: float = 10.0
     per_second_max: float = 50.0
     failover_ttl: float = 300.0
+
+    def shortest_ttl(self, nodes: int) -> float:
+        """Return the lower limit of a TTL among this many nodes. Jitter can double it."""
+        return max(self.ttl_min, nodes / self.per_second_max)
+
+    def silence_max(self, nodes: int) -> float:
+        """Return the seconds until a silent node is down, if the leader does not change."""
+        return 2 * self.shortest_ttl(nodes) + self.grace + TICK_INTERVAL
+
+    def settling_time(self, nodes: int) -> float:
+        """Return the seconds in which a new leader learns which of this many nodes are down."""
+        usual = self.silence_max(nodes)
+        return max(usual, self.failover_ttl) + usual

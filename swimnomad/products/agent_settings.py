@@ -117,3 +117,13 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     """The IP address that a node announces; empty for its own."""
     rejoin_after_leave: bool = False
     """Whether a node that has left joins the members in its Serf snapshot when it restarts."""
+
+
+def heartbeat_settings(values: Mapping[str, Any]) -> HeartbeatSettings:
+    """Return the part of a server's settings that concerns the heartbeats of Nomad's clients."""
+    return HeartbeatSettings(
+        ttl_min=values["min_heartbeat_ttl"],
+        grace=values["heartbeat_grace"],
+        per_second_max=values["max_heartbeats_per_second"],
+        failover_ttl=values["failover_heartbeat_ttl"],
+    )

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from swimnomad.base.node_names import RaftRoles
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.results.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
@@ -23,6 +24,7 @@ from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.check_context import current_bound
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.events import EventRecord, event_records
@@ -122,6 +124,10 @@ class Playback:
     def now(self) -> float:
         """Return the run's time in seconds."""
         return self.run.backend.now
+
+    def bound(self) -> ConvergenceBound:
+        """Return the convergence bound of the cluster as it is now."""
+        return current_bound(self.run.scenario.cluster, self.run.facts)
 
     def lives(self) -> dict[str, Life]:
         """Return the state of each member's process."""

@@ -126,9 +126,8 @@ class Session:
             # In a scenario, the limit would count from a step that is added later.
             limit = expectation.within
             if limit == "bound":
-                limit = expectation.args.time_needed(
-                    script.setup.cluster, len(self._driver.read(Playback.lives))
-                )
+                bound = self._driver.read(Playback.bound)
+                limit = expectation.args.time_needed(script.setup.cluster, bound)
             self._try_waiting(self.condition(check, "check"), limit)  # If not, the check fails.
             within, expectation = None, replace(expectation, within=None)
         # In a scenario, a check at the time of a step is evaluated before the step.

@@ -172,6 +172,8 @@ class SimCluster:
         self.join_retry = JOIN_RETRY_INTERVAL
         self.ignores_old_events: Literal["always", "while-alone", "never"] = "never"
         """When a node's join discards the user events that were sent before it."""
+        self.unjoined: dict[str, tuple[str, ...]] = {}
+        """The seeds of each process whose first join has not succeeded yet."""
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
@@ -434,11 +436,14 @@ class SimCluster:
         if not host.is_running or host.boots != boot:
             return
         targets = self.join_targets(join)
+        self.unjoined[name] = join
 
         def retry(outcome: Event) -> None:
             if isinstance(outcome, JoinFinished) and not outcome.joined:
                 at = schedule.now + self.join_retry
                 schedule.at(at, self._join_first, name, boot, join)
+            else:
+                self.unjoined.pop(name, None)
 
         self.command(name, partial(self.make_join, name, targets), retry)
 
@@ -458,6 +463,7 @@ class SimCluster:
 
     def _forget_core(self, name: str) -> None:
         del self._cores[name]
+        self.unjoined.pop(name, None)
         for observer in self.world.exit_observers:
             observer(name)
 

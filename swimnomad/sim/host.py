@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
@@ -19,8 +19,7 @@ from swimnomad.base.faults import FaultTable, Latency
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
-from swimnomad.protocol.serf.timers import ReconnectTick
+from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, ReconnectTick
 from swimnomad.protocol.swim.effects import (
     CloseStream,
     Core,
@@ -518,6 +517,11 @@ class Host:
         self._note("send-aside", stream=stream, to=to, data=data)
         self._carry_out_stream(OpenStream(stream, to, data))
         self._schedule.at(self._schedule.now + timeout, self._carry_out_stream, CloseStream(stream))
+
+    @property
+    def timers(self) -> Iterable[SetTimer[Timer]]:
+        """The pending timers of the core."""
+        return self._timers.settings.values()
 
     def due(self, timer: Hashable) -> float:
         """Return the simulated time at which one of the core's timers fires, or infinity."""

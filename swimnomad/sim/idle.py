@@ -1,8 +1,10 @@
 """Skips the time in which nothing can change.
 
-Once the cluster is idle, its hosts withhold their periodic timers. The schedule is then nearly
-empty, so time passes at no cost. The jump ends when a member is due to be reaped, or as soon as
-anything happens to any host. Each core then catches up on its timers, in their original phase.
+Once the gossip is at rest, or its next unrest is not due yet, the hosts withhold their periodic
+timers; see `rest.py`. The schedule is then nearly empty, so time passes at no cost. The jump ends
+when that unrest is due, or as soon as anything happens to any host. Each core then catches up on
+its timers, in their original phase.
+
 Raft servers take longer to settle, so they join a jump later; see `servers/idle.py`.
 
 The end of a jump need not be known in advance. A run therefore does not depend on its checks, or
@@ -17,16 +19,18 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING
 
-from swimnomad.protocol.serf.idle import is_quiet, is_settled, next_compaction, next_reap
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cores import serf_node
+from swimnomad.sim.gossip_rest import SLOW_LINKS, GossipPart
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle_traffic import IdleLoad, Increment, between_zones, idle_traffic
 from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.network import Link
+from swimnomad.sim.rest import Calm, Part
 from swimnomad.sim.schedule import Jump
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
@@ -47,6 +51,7 @@ RAFT = "the Raft servers were never idle for long enough; only gossip was skippe
 LOSSY = "packet loss is too likely to cause a suspicion or an election"
 LIMITED = "the network has an MTU or a bandwidth limit"
 SLOW = "the network can delay a probe past its timeout"
+NO_PROBES = "a node has probing turned off"
 FAULT = "a fault was active"
 NO_MEMBERS = "no node ran swimnomad's gossip"
 BUSY = "the cluster was never quiet for long enough"
@@ -68,6 +73,7 @@ class IdleSkipper:
     def __init__(
         self,
         world: World,
+        gossip: GossipPart,
         tcp: TcpPackets | None = None,
         servers: IdleServers | None = None,
         planned: float = 0.0,
@@ -77,7 +83,7 @@ class IdleSkipper:
         self._loads = loads
         self._is_gossip_busy = any(load.replaces_packets for load in loads)
         self._tcp = tcp
-        self._world = world
+        self._world, self._gossip = world, gossip
         self._skipped = 0.0
         self._obstacles: Counter[str] = Counter()
         self._servers = servers
@@ -88,7 +94,7 @@ class IdleSkipper:
         self.is_skipping = False
         """Whether a jump is in progress, and includes any Raft servers."""
         links = [world.network.default_link, *world.links]
-        self._delay = longest_delay(links)
+        self._delay = world.longest_delay
         self._risk = LossRisk(links, self._delay, is_tcp=world.network.send_over_tcp is not None)
         self._planned = planned
         self._missed = self._rate = self._jumped_at = self.refused_rate = 0.0
@@ -151,7 +157,7 @@ class IdleSkipper:
         interval = 1.0 if world.jump else self._try_jump()
         if servers is not None:
             servers.observe()
-        end = 0.0 if not world.jump else servers.idle_until(self._delay) if servers else math.inf
+        end = 0.0 if not world.jump else servers.idle_until() if servers else math.inf
         if end <= world.now:
             world.schedule.at(world.now + interval, self._check_idle, wakes)
             return
@@ -173,14 +179,12 @@ class IdleSkipper:
         self._quiet_checks = 0 if obstacle else self._quiet_checks + 1
         if self._quiet_checks > len(nodes) // NODES_PER_CHECK:
             self._quiet_checks = 0
-            reaps = (host.world_time(next_reap(node)) for host, node in nodes.items())
-            if (end := min(reaps, default=math.inf)) <= world.now + interval:
-                return interval
+            end = self._next_unrest(interval)
             rate = self._disturbance_rate(nodes)
             allowed = (MISSED_MAX - self._missed) / rate - interval if rate else math.inf
             if rate * self._planned >= MISSED_MAX or allowed <= interval:
                 obstacle, self.refused_rate = LOSSY, rate
-            elif is_settled({host.address: node for host, node in nodes.items()}):
+            elif end > world.now + interval:
                 self._rate, self._jumped_at = rate, world.now
                 self._jump(nodes, min(end, world.now + allowed))
             else:
@@ -188,6 +192,13 @@ class IdleSkipper:
         if obstacle:
             self._obstacles[obstacle] += 1
         return interval
+
+    def _next_unrest(self, interval: float) -> float:
+        """Return the time until which the member lists cannot change."""
+        parts = (load for load in self._loads if isinstance(load, Part))
+        unrest = chain(self._gossip.unsettled(Calm()), *(part.unrest(Calm()) for part in parts))
+        # A tick that is due during a jump would be skipped, so the jump must end before it.
+        return min((one.due for one in unrest), default=math.inf) - interval
 
     def _disturbance_rate(self, nodes: Mapping[Host, SerfNode]) -> float:
         """Return the suspicions and elections per second that packet loss causes."""
@@ -201,10 +212,9 @@ class IdleSkipper:
         """Return what rules out a jump, without comparing the nodes; empty if nothing does."""
         if not nodes and any(host.runs_app for host in self._world.hosts.values()):
             return NO_MEMBERS
-        # Over TCP, each packet takes a handshake first.
-        round_trip = self._delay * (2 if self._world.network.send_over_tcp is None else 6)
-        configs = (node.swim.config for node in nodes.values())
-        if any(round_trip >= min(one.probe_timeout, one.probe_interval) for one in configs):
+        if not all(node.swim.config.probe_interval for node in nodes.values()):
+            return NO_PROBES
+        if self._gossip.disturbance() == SLOW_LINKS:
             return SLOW
         if self._tcp is not None and not self._tcp.is_reliable(self._delay):
             return SLOW
@@ -214,7 +224,8 @@ class IdleSkipper:
             return BUSY
         ticks = (host.due(GossipTick()) for host in nodes)
         is_resting = self._is_gossip_busy or all(due == math.inf for due in ticks)
-        return "" if is_resting and all(map(is_quiet, nodes.values())) else BUSY
+        is_probing = any(node.swim.is_probe_overdue for node in nodes.values())
+        return BUSY if not is_resting or is_probing or any(self._gossip.busy(Calm())) else ""
 
     def _jump(self, nodes: Mapping[Host, SerfNode], end: float) -> None:
         world = self._world
@@ -232,7 +243,7 @@ class IdleSkipper:
         self._counted_until = world.now
         self._set_jump(Jump(world.now + DRAIN_DELAYS * self._delay, self.wake, []))
         # The traffic must be computed again when the tables have shrunk.
-        times = (host.world_time(next_compaction(node)) for host, node in nodes.items())
+        times = (host.world_time(_next_compaction(node)) for host, node in nodes.items())
         self._wake_at(min(end, max((one for one in times if world.now < one < end), default=end)))
 
     def _wake_at(self, time: float) -> None:
@@ -249,10 +260,18 @@ class IdleSkipper:
             self.wake()
 
 
+def _next_compaction(node: SerfNode) -> float:
+    """Return the local time by which the node has dropped a dead member's entry, or infinity.
+
+    Its push/pulls are smaller from then on.
+    """
+    swim, config = node.swim, node.swim.config
+    if swim.live_count == len(swim.table):
+        return math.inf
+    died = min(entry.state_change for entry in swim.table if not entry.is_live)
+    return died + config.gossip_to_the_dead_time + len(swim.table) * config.probe_interval
+
+
 def link_obstacle(links: Sequence[Link]) -> str:
     """Return why no time can be skipped on these links, whatever the nodes do; or else nothing."""
     return LIMITED if any(link.mtu or link.bandwidth for link in links) else ""
-
-
-def longest_delay(links: Sequence[Link]) -> float:
-    return max(link.latency.longest for link in links)

@@ -44,8 +44,8 @@ class IdleLoad:
     """Whether it keeps the gossip ticks busy. Its traffic then includes the packets of probes."""
 
     def obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
-        """Return why no jump can start, although the nodes are quiet; empty if one can."""
-        raise NotImplementedError
+        """Return why no jump can start, although the nodes are at rest; empty if one can."""
+        return ""
 
     def interrupt(self) -> None:
         """Note that the nodes are not quiet."""

@@ -45,7 +45,7 @@ left do not count, since Serf does not reconnect to them. If all nodes change ad
 partition, no such chain exists and no protocol could merge the two sides.
 
 If only a few entries of failed members connect two parts of a pool, Serf may need many rounds to
-pick one of them. Such a split postpones agreement, up to `RECONNECT_WAITS` times the mean wait.
+pick one of them. Such a split postpones agreement, up to `MEAN_WAITS` times the mean wait.
 
 Labels. A node with a different label rejects every message, so its former peers must treat it as
 gone: it is not part of any chain, must not be listed as alive, and may be declared dead.
@@ -69,6 +69,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
+from swimnomad.protocol.serf.bounds import MEAN_WAITS
 from swimnomad.protocol.serf.events import Lifecycle, Status
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.inputs import (
@@ -79,6 +80,7 @@ from swimnomad.protocol.swim.inputs import (
     StreamReceived,
 )
 from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.swim.suspicion import suspicion_timeouts
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
@@ -90,9 +92,6 @@ from swimnomad.sim.world import World
 LOOK_INTERVAL = 0.1
 """Seconds between polls of the hosts. A shorter fault cannot get a member declared dead, because
 the shortest suspicion timeout is thirty times as long."""
-RECONNECT_WAITS = 8
-"""Multiple of the mean time to reconnect that a split may last. It is exceeded with probability
-e^-8."""
 SPLIT_LOOK_INTERVAL = 5.0
 """Seconds between checks for a split, which take quadratic time."""
 VIOLATIONS_MAX = 100
@@ -239,7 +238,7 @@ class Invariants:
         calm = [now - self._disturbed[name] for name in self._nodes if hosts[name].is_running]
         config = next((node.serf.config for node in self._nodes.values()), None)
         if calm and config is not None:
-            suspicion = config.swim.suspicion_mult * config.swim.probe_interval
+            suspicion, _ = suspicion_timeouts(config.swim, len(hosts))
             if (rest := self._bound + 2 * suspicion - max(calm)) > 0:
                 times["false-death"] = rest
         if self._is_agreement_due and any(self.disagreements()):
@@ -406,7 +405,7 @@ class Invariants:
 
     def _split_limit(self) -> float:
         """Return the seconds that the pool's current split may last; 0 if it is not split."""
-        return RECONNECT_WAITS * Reachability(self._running_nodes()).mean_reconnect_time()
+        return MEAN_WAITS * Reachability(self._running_nodes()).mean_reconnect_time()
 
     def _is_known_at_former_address(self, name: str) -> bool:
         hosts, member = self._world.hosts, self._nodes[name].serf.name

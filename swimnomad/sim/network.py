@@ -122,6 +122,7 @@ class Network:
         "_journal",
         "_ways",
         "datagrams_lost",
+        "delayed_until",
         "gateway",
         "has_zones",
         "log",
@@ -138,6 +139,8 @@ class Network:
         self._default = _Way(Link())
         self.datagrams_lost = 0
         """Datagrams dropped by a link or a fault, or sent to an unused address."""
+        self.delayed_until = 0.0
+        """The time until which a fault has delayed a packet that is on its way."""
         self.mtu_counts: dict[int, MtuCounts] = {}
         """The datagrams on links with an MTU, by MTU."""
         self.log: PacketLog | None = None
@@ -261,7 +264,13 @@ class Network:
             self._lose_on_the_way(sender, to, data, "out")
         way = self._way(sender, self._endpoints.get(to), "udp")
         for one in deliveries:
+            self.note_delay(one.delay)
             self._transmit(sender, way, to, one.data, one.delay)
+
+    def note_delay(self, seconds: float) -> None:
+        """Note that a fault is delaying a packet, which may therefore arrive after the fault."""
+        if seconds:
+            self.delayed_until = max(self.delayed_until, self.schedule.now + seconds)
 
     def _host_in_faults(self, address: Address) -> str:
         is_outside = self.gateway is not None and self.gateway.is_outside(address)
@@ -335,6 +344,7 @@ class Network:
             self.log.correct(number, now + deliveries[0].delay if deliveries else None)
         for one in deliveries:
             if one.delay:
+                self.note_delay(one.delay)
                 self.schedule.at(now + one.delay, self._hand_over, to, one.data, source)
             else:
                 target.receive_datagram(one.data, source)
@@ -412,7 +422,9 @@ class Network:
             return 0.0
         now = self.schedule.now
         deliveries = faults.deliveries("tcp", inbound, remote, data, self.rng, now, timeout)
-        return sum(one.delay for one in deliveries)
+        delay = sum(one.delay for one in deliveries)
+        self.note_delay(delay)
+        return delay
 
     def blocks_stream(self, sender: Endpoint, receiver: Endpoint | None, to: Address) -> bool:
         """Return whether segments from `sender` to `receiver` are currently dropped."""

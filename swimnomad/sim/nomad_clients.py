@@ -8,7 +8,7 @@ are.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -22,14 +22,18 @@ from swimnomad.nomad.client import node as client
 from swimnomad.nomad.client.node import CallServers, NodeCall
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.client.server_list import ServerList
+from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
 from swimnomad.nomad.interfaces.failures import NO_LEADER
 from swimnomad.nomad.interfaces.identifiers import uuid_of
-from swimnomad.nomad.state.records import READY
-from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
+from swimnomad.nomad.state.records import DOWN, READY
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX, HeartbeatSettings
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.sim.host import Host
+from swimnomad.sim.rest import Calm, Part, Sign, Unrest
 from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.rest import RaftPart
+from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
@@ -145,3 +149,61 @@ class SimClient:
             loop.set_timer(again, loop.now + self._rng.uniform(0.0, PAUSE_MAX), again)
         else:
             self.feed(client.CallFailed(kind, reply.reason))
+
+
+class ClientsPart(Part):
+    """Whether the clients on these hosts can still change their status."""
+
+    def __init__(self, world: World, raft: RaftPart, hosts: Mapping[str, Host]) -> None:
+        self._world, self._raft, self._hosts = world, raft, hosts
+
+    def _settings(self) -> list[HeartbeatSettings]:
+        return [server.settings.heartbeats for server in self._raft.running()]
+
+    @property
+    def reaction_time(self) -> float:
+        return max((one.silence_max(len(self._hosts)) for one in self._settings()), default=0.0)
+
+    def disturbance(self) -> str:
+        for settings in self._settings():
+            # A follower forwards the heartbeat, which takes a second round trip.
+            ttl = settings.shortest_ttl(len(self._hosts))
+            gap = max(ttl, client.BEAT_INTERVAL_MIN) + 4 * self._world.longest_delay
+            if gap >= ttl + settings.grace:
+                return "client heartbeats that can exceed their grace period"
+        return ""
+
+    def unrest(self, calm: Calm) -> Iterator[Unrest]:
+        for servers in self._raft.regions(calm):
+            for leader in (server for server in servers if server.is_ready):
+                yield from self._unrest_under(leader, servers, calm.since)
+
+    def _unrest_under(
+        self, leader: SimServer, servers: Sequence[SimServer], since: float
+    ) -> Iterator[Unrest]:
+        records = {node.name: node for node in leader.state.nodes()}
+        wrong = unconfirmed = 0
+        for name, host in self._hosts.items():
+            status, process = records[name].status if name in records else DOWN, host.core
+            is_linked = any(self._are_linked(host, server) for server in servers)
+            if not (isinstance(process, SimClient) and is_linked and not host.is_paused):
+                wrong += status != DOWN
+            elif status != READY:
+                wrong += 1
+            else:  # A fault may have delayed its next heartbeat beyond the deadline.
+                age = process.node.since_heartbeat(process.loop.now)
+                unconfirmed += age >= self._world.now - since
+        settings = leader.settings.heartbeats
+        patience = settings.settling_time(len(self._hosts)) + client.BEAT_RETRY_MAX
+        if wrong:
+            yield Unrest("the statuses of the clients to settle", patience, wrong, Sign.MISJUDGED)
+        if unconfirmed:
+            yield Unrest("a heartbeat of each client", patience, unconfirmed)
+        if down := [node.status_updated_at for node in records.values() if node.status == DOWN]:
+            due = min(down) + NODE_THRESHOLD - self._world.epoch
+            yield Unrest("down clients to be removed", 0.0, len(down), Sign.HARMLESS, due)
+
+    def _are_linked(self, host: Host, server: SimServer) -> bool:
+        network, other = self._world.network, self._world.hosts[server.name]
+        is_blocked = network.blocks_stream(host, other, other.address)
+        return not (is_blocked or network.blocks_stream(other, host, host.address))

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from swimnomad.base.names import Address, host_of_ip
 from swimnomad.protocol.serf.events import Member, Status
+from swimnomad.protocol.serf.joins import reconnect_rate
 from swimnomad.protocol.serf.node import SerfNode
 
 
@@ -53,7 +54,9 @@ class Reachability:
         rates: defaultdict[int, float] = defaultdict(float)
         for name, other in failed_links:
             if part_of[name] != part_of[other]:
-                rate = _reconnect_rate(self._nodes[name].serf)
+                serf = self._nodes[name].serf
+                interval, table = serf.config.reconnect_interval, serf.table
+                rate = reconnect_rate(interval, table.failed_count, table.present_count)
                 rates[part_of[name]] += rate
                 rates[part_of[other]] += rate
         return 1 / min(rates.values()) if rates else 0.0
@@ -84,10 +87,3 @@ class Reachability:
                 todo += found
             seen |= group
             yield [one for one in self._nodes if one in group]
-
-
-def _reconnect_rate(serf: SerfNode) -> float:
-    """Return how often per second a node contacts each failed member; see `pick_reconnect`."""
-    table = serf.table
-    present = len(table) - table.failed_count - table.left_count
-    return 1 / (serf.config.reconnect_interval * max(table.failed_count, present))

@@ -202,6 +202,7 @@ class TcpPackets:
             self._schedule.at(now + delay, self._arrive, packet)
         elif attempt < RETRANSMISSIONS_MAX:
             wait = RETRANSMISSION_TIMEOUT * 2**attempt
+            network.note_delay(wait)
             self._schedule.at(now + wait, self._write, packet, attempt + 1)
         else:
             network.lose(packet.sender.name, "link", packet.to, packet.data)

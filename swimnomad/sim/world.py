@@ -79,6 +79,11 @@ class World:
         """Whether the hosts have addresses of this machine, for real ports."""
         return self.first_address is not FIRST_ADDRESS
 
+    @property
+    def longest_delay(self) -> float:
+        """The longest one-way delay of any link while there is no fault, in seconds."""
+        return max(link.latency.longest for link in (self.network.default_link, *self.links))
+
     def add_host(self, name: str, region: str = "global") -> Host:
         """Add a host with a new address and no running process.
 

@@ -13,7 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent, SetTags
 from swimnomad.protocol.swim.inputs import Leave
-from swimnomad.scenario.spec.bounds import convergence_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
@@ -30,11 +30,11 @@ shares = st.floats(0.05, 1.0)
 
 
 def bound(nodes: int) -> float:
-    return convergence_bound(nodes, PROFILE).total
+    return ScenarioCluster(profile=PROFILE).bound(nodes).total
 
 
 def patience(nodes: int) -> float:
-    terms = convergence_bound(nodes, PROFILE)
+    terms = ScenarioCluster(profile=PROFILE).bound(nodes)
     return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
 

@@ -13,7 +13,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.spec.bounds import convergence_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.world import World
 from tests.scenario.feed import Feed, Rule
@@ -204,10 +204,9 @@ expect:
 
 
 def test_overrides_change_the_computed_bound() -> None:
-    usual = convergence_bound(5, "lan")
-    tuned = convergence_bound(
-        5, "lan", 1.0, {"suspicion_mult": 2, "reconnect_interval": 5.0, "gossip_interval": 0.1}
-    )
+    overrides = {"suspicion_mult": 2, "reconnect_interval": 5.0, "gossip_interval": 0.1}
+    usual = ScenarioCluster(profile="lan").bound(5)
+    tuned = ScenarioCluster(profile="lan", overrides=overrides).bound(5)
     assert tuned.suspicion_max == usual.suspicion_max / 2
     assert tuned.reconnect == 5.0
     assert tuned.spread == pytest.approx(usual.spread / 2)

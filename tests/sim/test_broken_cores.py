@@ -23,7 +23,7 @@ from swimnomad.protocol.swim.events import NodeView
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.protocol.swim.membership import Membership as Claims
 from swimnomad.protocol.swim.probe import Prober
-from swimnomad.scenario.spec.bounds import convergence_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
@@ -31,7 +31,7 @@ from tests.sim.test_invariants import PlainCore
 
 PROFILE = "local"
 NODES = 4
-PATIENCE = convergence_bound(NODES, PROFILE).total
+PATIENCE = ScenarioCluster(profile=PROFILE).bound(NODES).total
 Change = Callable[[pytest.MonkeyPatch], dict[str, object]]
 Life = Callable[[World, SimCluster], None]
 

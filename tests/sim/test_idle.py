@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.protocol.serf.idle import ROUTINE_TIMERS, is_settled
-from swimnomad.protocol.serf.timers import HeartbeatTick
+from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, HeartbeatTick
 from swimnomad.protocol.swim.events import PingCompleted
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.core_rest import CoreGossip
 from swimnomad.sim.idle import IdleSkipper
+from swimnomad.sim.rest import Calm
 from swimnomad.sim.world import World
 
 
 def cluster_of(size, *, skips):
     cluster = SimCluster(World(1))
     cluster.build_converged({"global": size}, "lan")
-    return cluster, IdleSkipper(cluster.world) if skips else None
+    return cluster, IdleSkipper(cluster.world, CoreGossip(cluster)) if skips else None
 
 
 def probes_after(seconds, *, skips):
@@ -70,20 +71,24 @@ def test_idle_skip_shuffles_probe_order_and_drops_dead_members():
     assert sorted(after) == sorted(before)
 
 
-def test_pool_with_an_undetected_crash_is_not_settled():
-    cluster, _ = cluster_of(3, skips=False)
-    nodes = {host.address: host.core.serf for host in cluster.world.hosts.values()}
-    assert is_settled(nodes)
-    nodes.popitem()
-    assert not is_settled(nodes)
+def unrest_of(cluster):
+    return [unrest.text for unrest in CoreGossip(cluster).unrest(Calm())]
 
 
-def test_pool_that_disagrees_on_tags_is_not_settled():
+def test_pool_with_an_undetected_crash_is_not_at_rest():
     cluster, _ = cluster_of(3, skips=False)
-    nodes = {host.address: host.core.serf for host in cluster.world.hosts.values()}
+    cluster.world.run_for(1)
+    assert unrest_of(cluster) == []
+    cluster.kill("node-3")
+    assert unrest_of(cluster) == ["unreachable members to be marked failed"]
+
+
+def test_pool_that_disagrees_on_tags_is_not_at_rest():
+    cluster, _ = cluster_of(3, skips=False)
+    cluster.world.run_for(1)
     table = cluster.core("node-1").serf.swim.table
     table.edit(table.get("node-2.global")).meta = b"old"
-    assert not is_settled(nodes)
+    assert unrest_of(cluster) == ["tags, keys and user events to spread"]
 
 
 def test_pool_of_two_probes_as_often_right_after_a_jump():

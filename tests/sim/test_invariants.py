@@ -23,7 +23,7 @@ from swimnomad.protocol.swim.effects import Effect
 from swimnomad.protocol.swim.inputs import Leave, Start
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
-from swimnomad.scenario.spec.bounds import convergence_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec, SimCluster, nomad_core
 from swimnomad.sim.host import Host
 from swimnomad.sim.invariants import RECONNECT_WAITS, VIOLATIONS_MAX, Invariants, Violation
@@ -32,7 +32,7 @@ from swimnomad.sim.world import World
 
 PROFILE = "local"
 NODES = 3
-BOUND = convergence_bound(NODES, PROFILE).total
+BOUND = ScenarioCluster(profile=PROFILE).bound(NODES).total
 GRACE = 10.0
 """A short grace period in seconds, for tests in which no node has to detect a failure."""
 
@@ -656,7 +656,9 @@ def test_correct_core_satisfies_all_invariants_and_checks_do_not_change_journal(
 
     watched, plain = Journal(1), Journal(1)
     world = World(1, watched)
-    invariants = Invariants(world, lambda nodes: convergence_bound(nodes, PROFILE).total)
+    invariants = Invariants(
+        world, lambda nodes: ScenarioCluster(profile=PROFILE).bound(nodes).total
+    )
     run(world)
     assert [str(one) for one in invariants.violations] == []
     assert list(invariants.disagreements()) == []

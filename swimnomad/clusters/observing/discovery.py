@@ -22,7 +22,7 @@ from swimnomad.clusters.observing.source import AgentEvent, NodeNames, Snapshot,
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.protocol.cluster_events import Life, LifeChanged, RunObserver
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
-from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
+from swimnomad.protocol.swim.suspicion import suspicion_timeouts
 
 SILENCE_MAX = 3.0
 """Seconds without a heartbeat after which an agent is considered paused."""
@@ -274,8 +274,8 @@ def longest_suspicion(members: int) -> float:
 
     The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile.
     """
-    shortest = suspicion_timeout_min(members, _WAN.probe_interval, _WAN.suspicion_mult)
-    return shortest * _WAN.suspicion_max_timeout_mult
+    _, longest = suspicion_timeouts(_WAN, members)
+    return longest
 
 
 def _is_same_process(known_start: float | None, start: float | None) -> bool:

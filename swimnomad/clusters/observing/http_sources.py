@@ -30,7 +30,7 @@ from swimnomad.products.state import consul, nomad
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.products.state.views import Member
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
+from swimnomad.protocol.swim.suspicion import suspicion_timeouts
 
 LINE_BYTES_MAX: Final = 1 << 20
 """Maximum line length in a stream, far above the size of any user event."""
@@ -195,8 +195,9 @@ class _ConsulGossip(msgspec.Struct):
             interval = parse_duration(self.probe_interval)
         except UsageError as error:
             raise not_an_agent(error) from None
-        shortest = suspicion_timeout_min(members, interval, self.suspicion_mult)
-        return shortest * SwimConfig(name="").suspicion_max_timeout_mult
+        config = SwimConfig(name="", probe_interval=interval, suspicion_mult=self.suspicion_mult)
+        _, longest = suspicion_timeouts(config, members)
+        return longest
 
 
 class _ConsulSelf(msgspec.Struct, rename="pascal"):

@@ -31,7 +31,7 @@ from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.runtime.operations import Operations
 from swimnomad.live.runtime.timers import TimerHeap
-from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
+from swimnomad.protocol.serf.timers import ROUTINE_TIMERS
 from swimnomad.protocol.swim.effects import (
     CloseStream,
     Core,

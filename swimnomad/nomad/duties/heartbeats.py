@@ -68,14 +68,11 @@ class HeartbeatDeadlines:
                 "failed to reset heartbeat since server is not leader", may_have_happened=True
             )
         self._note_time(now)
-        base = self.shortest_ttl(len(self._deadlines) + (key_of(node_id) not in self._deadlines))
+        nodes = len(self._deadlines) + (key_of(node_id) not in self._deadlines)
+        base = self._settings.shortest_ttl(nodes)
         ttl = base + self._rng.uniform(0.0, base)  # Jitter keeps nodes from synchronizing.
         self.expect(node_id, now + ttl)
         return ttl
-
-    def shortest_ttl(self, nodes: int) -> float:
-        """Return the lower limit of a TTL among this many nodes, in seconds."""
-        return max(self._settings.ttl_min, nodes / self._settings.per_second_max)
 
     def expect(self, node_id: str, at: float) -> None:
         """Set the time at which a node's next heartbeat is due."""

@@ -19,13 +19,14 @@ Source: Nomad v1.0.4, nomad/leader.go, nomad/heartbeat.go.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import assert_never
 
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.nodes import NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties import messages as duty
 from swimnomad.nomad.duties.autopilot import HealthTable, clean_up
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
@@ -37,10 +38,13 @@ from swimnomad.nomad.duties.garbage import (
     expired_tokens,
 )
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
+from swimnomad.nomad.duties.reconcile import Step, next_step
 from swimnomad.nomad.duties.region_servers import RegionServers
 from swimnomad.nomad.duties.replication import Replication
-from swimnomad.nomad.duties.view import ServerView
+from swimnomad.nomad.duties.view import Moment, ServerView
 from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import is_owner
 from swimnomad.nomad.state.commands import (
     Command,
     SetAutopilot,
@@ -51,6 +55,7 @@ from swimnomad.nomad.state.commands import (
 from swimnomad.nomad.state.records import DOWN, ClusterId, KeyringRecord
 from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL, TICK_INTERVAL
 from swimnomad.protocol.gossip_keys import fingerprint
+from swimnomad.protocol.serf.events import Status
 
 HEALTH_INTERVAL = 2.0
 EXPIRIES_MAX = 64
@@ -117,6 +122,16 @@ class DutyNode:
     def leads(self) -> bool:
         """Whether this server is running the leader's duties."""
         return self._leads
+
+    def has_peers_to_change(self) -> bool:
+        """Return whether a sweep or Autopilot would change the peers of this leader."""
+        view = Moment(self._view)
+        cleanup = clean_up(self._view, self._config, removes_unknown=self._removes_unknown)
+        non_voters = [peer for peer in view.peers if not peer.is_voter]
+        return bool(cleanup.force_leave or cleanup.remove) or any(
+            isinstance(next_step(server, view), Step) or _awaits_promotion(server, non_voters)
+            for server in view.servers.values()
+        )
 
     def health(self) -> RegionHealth:
         """Return the health of the region's servers. The result is empty on a follower."""
@@ -321,3 +336,8 @@ class DutyNode:
             text = f"deleting expired ACL tokens: count={len(command.accessor_ids)}"
             self._effects.append(duty.Log("info", text))
             self._propose(command)
+
+
+def _awaits_promotion(server: Server, non_voters: Iterable[RaftPeer]) -> bool:
+    may_vote = server.status is Status.ALIVE and not server.is_nonvoter
+    return may_vote and any(is_owner(server, peer) for peer in non_voters)

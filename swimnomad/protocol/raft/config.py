@@ -126,6 +126,8 @@ COUNTS = tuple(
     if name.endswith(("_max", "_threshold", "_entries")) and name not in DURATIONS
 )
 
+ELECTION_ROUNDS = 4
+"""The rounds that an election may take. About one round in ten has no winner."""
 NOMAD_TIMINGS = {
     "heartbeat_timeout": 1.0,
     "election_timeout": 1.0,
@@ -148,6 +150,11 @@ def timings(multiplier: float = 1.0) -> dict[str, float]:
             f"raft multiplier must be greater than 0 and at most {MULTIPLIER_MAX}, got {multiplier}"
         )
     return {name: seconds * multiplier for name, seconds in NOMAD_TIMINGS.items()}
+
+
+def election_time_max(heartbeat_timeout: float, election_timeout: float) -> float:
+    """Return the seconds in which a connected majority replaces a silent leader."""
+    return 2 * heartbeat_timeout + ELECTION_ROUNDS * 2 * election_timeout
 
 
 def heartbeat_gap(heartbeat_timeout: float) -> float:

@@ -35,10 +35,14 @@ def pick_reconnect(table: SerfMemberTable, rng: random.Random) -> Member | None:
     failed = table.failed_count
     if not failed:
         return None
-    present = len(table) - failed - table.left_count
-    if rng.random() > failed / (present or 1):
+    if rng.random() > failed / (table.present_count or 1):
         return None
     return table.members[rng.choice(table.failed)]
+
+
+def reconnect_rate(interval: float, failed: int, present: int) -> float:
+    """Return how often per second a node contacts each of its `failed` members."""
+    return 1 / (interval * max(failed, present)) if interval else 0.0
 
 
 class SerfJoins:
@@ -66,6 +70,11 @@ class SerfJoins:
     def ignores_old_events(self) -> bool:
         """Whether the current join discards user events that predate it."""
         return bool(self._joins) and self._joins[0].ignore_old
+
+    @property
+    def is_rejoining(self) -> bool:
+        """Whether the node is still trying the members from its snapshot."""
+        return bool(self._known)
 
     def join(self, join: Join) -> None:
         """Queue a join. `JoinFinished` reports the outcome."""

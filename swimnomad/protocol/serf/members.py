@@ -90,12 +90,20 @@ class SerfMemberTable:
         return len(self._left)
 
     @property
+    def present_count(self) -> int:
+        """Number of members that are alive or leaving."""
+        return len(self._members) - len(self._failed) - len(self._left)
+
+    @property
     def alive_count(self) -> int:
         """Number of alive members. With a roster, only its changes need to be read."""
+        records = filter(None, map(self.get, self.changed_names()))
+        return len(self._members) - sum(member.status is not _ALIVE for member in records)
+
+    def changed_names(self) -> list[str]:
+        """Return the names of records that differ from the roster. Without a roster, return all."""
         members = self._members
-        changed = members.changed_keys() if isinstance(members, Overlay) else members
-        records = filter(None, map(self.get, changed))
-        return len(members) - sum(member.status is not _ALIVE for member in records)
+        return members.changed_keys() if isinstance(members, Overlay) else list(members)
 
     def status_ltimes(self) -> dict[str, int]:
         """Return the Lamport time of each member's last status change."""

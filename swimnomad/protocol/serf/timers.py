@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swimnomad.protocol.swim.inputs import Timer
+from swimnomad.protocol.swim.timers import GossipTick, ProbeTick, PushPullTick
 
 
 class SerfTimer(Timer, frozen=True):
@@ -45,3 +48,11 @@ class PruneDue(SerfTimer, frozen=True):
     """Timer for erasing a member that was still leaving when it was pruned."""
 
     node: str
+
+
+ROUTINE_TIMERS: Final = (
+    *(ProbeTick, PushPullTick, GossipTick),
+    *(ReapTick, ReconnectTick, QueueCheckTick, HeartbeatTick),
+)
+"""The periodic timers of both layers. They change nothing in a pool that is at rest, so a simulator
+may then withhold them, and report them with `TimerSkipped`."""

@@ -53,6 +53,7 @@ class Updates:
         held: The newest update of each key.
         queue: The updates that are being gossiped.
         heartbeats: The member's own ring entry; None if it sends no heartbeats.
+        has_ring: Whether it holds the entry of any member.
     """
 
     def __init__(self, context: SerfContext, swim: SwimNode, rules: UpdateRules) -> None:
@@ -61,10 +62,16 @@ class Updates:
         self.held: dict[int, Update] = {}
         self.queue = TransmitLimitedQueue(rules.multiplier(config), config.broadcasts_max)
         self.heartbeats: StartHeartbeats | None = None
+        self.has_ring = False
         self._held_bytes = 0
         self._oversized: deque[Update] = deque()
         """The updates that wait for the one that is being sent over TCP."""
         self._open_streams = 0
+
+    @property
+    def unsent(self) -> int:
+        """The number of updates that are queued, or are being sent over TCP."""
+        return len(self.queue) + len(self._oversized) + (self._open_streams > 0)
 
     # -- hooks of the gossip layer
 
@@ -159,6 +166,7 @@ class Updates:
         if len(self.held) >= 2 * UPDATES_MAX if known is None else known.version >= update.version:
             return False
         self.held[update.key] = update
+        self.has_ring |= update.key < 0
         self._held_bytes += update.size - (0 if known is None else known.size)
         return True
 

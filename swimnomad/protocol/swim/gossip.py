@@ -64,7 +64,7 @@ class Gossiper:
         if not has_news:
             return  # Consume no randomness, so skipping idle ticks cannot change the run.
         count = context.config.gossip_nodes
-        self._sender.gossip(select_random(context.table, count, self._gets_gossip, context.rng))
+        self._sender.gossip(select_random(context.table, count, self.gets_gossip, context.rng))
 
     def let_rest(self, allowed: bool) -> None:
         """Set whether idle ticks are skipped."""
@@ -103,7 +103,8 @@ class Gossiper:
         )
         return is_late
 
-    def _gets_gossip(self, entry: NodeEntry) -> bool:
+    def gets_gossip(self, entry: NodeEntry) -> bool:
+        """Return whether a member is a possible target of a tick."""
         if entry.state <= _SUSPECT:
             return entry is not self._context.own
         if entry is self._context.own or entry.state is NodeState.LEFT:

@@ -118,7 +118,7 @@ class TimerSkipped(Value, frozen=True):
     """A periodic timer was withheld from `due` until now, because the pool was idle.
 
     The node continues as if every tick had happened and found nothing. This is not part of the
-    protocol: it lets a simulation skip idle time; see `serf/idle.py`.
+    protocol: it lets a simulation skip idle time; see `sim/idle.py`.
     """
 
     timer: Timer

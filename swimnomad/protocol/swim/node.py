@@ -269,6 +269,10 @@ class SwimNode:
         """Whether the direct ping of the current probe has timed out."""
         return self._prober.is_overdue
 
+    def has_gossip_targets(self) -> bool:
+        """Return whether the node has any peer to which it would send its broadcasts."""
+        return self.live_count > 1 or any(map(self._gossiper.gets_gossip, self._context.table))
+
     @property
     def is_resting(self) -> bool:
         """Whether idle gossip ticks are currently suspended; see `LetTicksRest`."""

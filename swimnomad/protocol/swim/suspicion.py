@@ -50,6 +50,14 @@ def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) ->
     return multiplier * scale_thousandths * interval_ns // 1000 / _NS
 
 
+def suspicion_timeouts(config: SwimConfig, nodes: int) -> tuple[float, float]:
+    """Return the shortest and the longest suspicion timeout in a table of `nodes`, in seconds."""
+    shortest = config.suspicion_min_fixed
+    if shortest is None:
+        shortest = suspicion_timeout_min(nodes, config.probe_interval, config.suspicion_mult)
+    return shortest, shortest * config.suspicion_max_timeout_mult
+
+
 @lru_cache(maxsize=256)
 def remaining_suspicion(
     confirmations: int, needed: int, elapsed: float, shortest: float, longest: float
@@ -105,11 +113,7 @@ class Suspicion:
     )
 
     def __init__(self, config: SwimConfig, nodes: int, accuser: str | None, now: float) -> None:
-        shortest = config.suspicion_min_fixed
-        if shortest is None:
-            shortest = suspicion_timeout_min(nodes, config.probe_interval, config.suspicion_mult)
-        self._shortest = shortest
-        self._longest = shortest * config.suspicion_max_timeout_mult
+        self._shortest, self._longest = suspicion_timeouts(config, nodes)
         self._needed = confirmations_needed(config, nodes)
         self._started = now
         self._confirmations = 0

@@ -112,16 +112,19 @@ class DetectedCheck(CheckKind, tag="detected"):
                 yield outage, observers
 
     def judge(self) -> Judgement:
-        is_observed = False
+        examined = 0
         ends: list[float] = []
         for outage, (subject, peers, unaware, _) in self._observers():
             if unaware:
                 return _awaiting(outage.failed, subject, unaware)
             if span := outage.failed.span(subject):
                 ends.append(span.last)
-            is_observed = is_observed or bool(span or peers)
+            examined += bool(span or peers)
         since = max(ends, default=self.scene.start)
-        return Judgement(is_observed, since=since, is_unknown=not is_observed)
+        return Judgement(examined > 0, examined, since=since)
+
+    def without_data(self) -> str:
+        return NO_OBSERVER
 
     def measured(self) -> str:
         """Return the time of the last failure event, or the peers that have not reported one."""
@@ -141,7 +144,7 @@ class DetectedCheck(CheckKind, tag="detected"):
 def _awaiting(reports: Reports, subject: str, observers: NodeSet) -> Judgement:
     """Return the judgement of a check that fails until some observers report a subject."""
     observer = observers[0]
-    return Judgement(False, still_fails=lambda: not reports.has(subject, observer))
+    return Judgement(False, len(observers), still_fails=lambda: not reports.has(subject, observer))
 
 
 class FlapsCheck(CheckKind, tag="flaps"):
@@ -163,8 +166,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
     def judge(self) -> Judgement:
         """Compare the number of flaps with the limit."""
         count = self.scene.facts.flaps.count - self.scene.before.flaps
-        looked = self.scene.backend.now > self.scene.start
-        return Judgement(count <= self.max, looked=looked, count=count)
+        return Judgement(count <= self.max, count + self.scene.count_observers(), count=count)
 
     def measured(self) -> str:
         """Return the number of flaps and, if there are too many, who flapped and why."""
@@ -204,8 +206,8 @@ class MistakenLeavesCheck(CheckKind, tag="leaves-taken-for-crashes"):
         return f"{peers} a leave for a crash"
 
     def judge(self) -> Judgement:
-        fraction = self.scene.facts.leaves.fraction_mistaken
-        return Judgement((fraction or 0.0) <= self.max, looked=fraction is not None)
+        leaves = self.scene.facts.leaves
+        return Judgement((leaves.fraction_mistaken or 0.0) <= self.max, leaves.noticed)
 
     def without_data(self) -> str:
         return "no peer noticed a graceful leave"
@@ -234,11 +236,9 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
 
     def judge(self) -> Judgement:
         """Compare the number of false positives with the limit."""
-        facts = self.scene.facts
-        has_peers = len(facts.nodes.with_life("running")) > 1
-        looked = self.scene.backend.now > self.scene.start and has_peers
-        count = facts.failures.false_positives - self.scene.before.false_positives
-        return Judgement(count <= self.max, looked=looked, count=count)
+        count = self.scene.facts.failures.false_positives - self.scene.before.false_positives
+        peers = max(self.scene.count_observers() - 1, 0)
+        return Judgement(count <= self.max, count + peers, count=count)
 
     def measured(self) -> str:
         """Return the number of false positives, and the first few."""
@@ -280,8 +280,9 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
 
     def judge(self) -> Judgement:
         """Compare the number of clients with the limit."""
-        count, looked = len(self._clients()), self.scene.backend.now > self.scene.start
-        return Judgement(count <= self.max, looked=looked, count=count)
+        count, clients = len(self._clients()), self.scene.facts.clients
+        examined = len(clients.lives) if self.scene.count_observers() else count
+        return Judgement(count <= self.max, examined, count=count)
 
     def measured(self) -> str:
         """Return the number of clients, and the first few."""
@@ -351,9 +352,15 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         for peers, subject, _ in self._missing():
             return _awaiting(self._reports[subject], subject, peers)
         if not (spans := self._spans().values()):
-            return Judgement(False, is_unknown=True)
+            return Judgement(False, 0)
         holds = all(span.last - span.first <= self.max for span in spans)
-        return Judgement(holds, since=max(span.last for span in spans))
+        return Judgement(holds, len(spans), since=max(span.last for span in spans))
+
+    def may_need_time(self) -> bool:
+        return any(self._missing())
+
+    def without_data(self) -> str:
+        return NO_OBSERVER
 
     def measured(self) -> str:
         """Return the dissemination time, or the peers that have not learned the status."""

@@ -16,7 +16,10 @@ from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
+from swimnomad.sim.rest import HORIZON
 
+SHORTEST_PERIOD = 1.0
+"""The seconds over which the traffic is averaged if no part has a period."""
 _NOTHING = Usage(0, 0)
 _UNITS = {
     "messages": "messages/s",
@@ -48,6 +51,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     IS_SAMPLED: ClassVar[bool] = True
     NEEDS_TRAFFIC: ClassVar[bool] = True
     KEEPS_SAMPLES: ClassVar[bool] = True
+    IS_AVERAGE: ClassVar[bool] = True
     messages_per_second: float | None = None
     bytes_per_second: float | None = None
     connections_per_second: float | None = None
@@ -103,7 +107,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         }
 
     def judge(self) -> Judgement:
-        return Judgement(not self._too_busy(self._rates), looked=bool(self._rates))
+        return Judgement(not self._too_busy(self._rates), len(self._rates))
 
     def _too_busy(self, rates: Rates) -> str:
         """Describe the nodes that exceed a limit, the busiest first; empty if there are none."""
@@ -129,8 +133,9 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     # A short run may lack a push/pull, and a fault may have kept the nodes from sending.
 
     @property
-    def _push_pull_interval(self) -> float:
-        return self.scene.cluster.bound(self.scene.facts.nodes.count).push_pull
+    def _period(self) -> float:
+        """The seconds in which the traffic of all parts repeats."""
+        return max(part.period for part in self.scene.backend.parts) or SHORTEST_PERIOD
 
     def _last_change(self) -> float:
         """Return when the check started, or a fault last started or ended."""
@@ -139,16 +144,17 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         return max((self.scene.start, *times))
 
     def time_to_decide(self) -> float:
-        """Return the time until the settled cluster has been sampled for a push/pull interval."""
+        """Return the time until the settled cluster has been sampled for a whole period."""
         if self._settled_at is None:
             self._settled_at = self.scene.backend.now
-        end = self._settled_at + self._push_pull_interval
+        end = self._settled_at + min(self._period, HORIZON)
         return max(end - self.scene.backend.now - EPSILON, 0.0)
 
     def doubt_at_the_end(self, remedy: str) -> str:
-        now, interval = self.scene.backend.now, self._push_pull_interval
+        now, interval = self.scene.backend.now, self._period
         if (missing := self.scene.start + interval - now) > EPSILON:
-            return f"the average needs {math.ceil(missing)} s more to cover a push/pull; {remedy}"
+            remedy = remedy if interval <= HORIZON else "set a `duration` that is long enough"
+            return f"the average needs {math.ceil(missing)} s more to cover all timers; {remedy}"
         period = interval
         if self._settled_at is None:  # A longer period varies less.
             period = max(interval, (now - self._last_change()) / 2)

@@ -99,10 +99,11 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     def judge(self) -> Judgement:
         if lacking := self._lacking():
             last = lacking[len(lacking) - 1]
-            return Judgement(False, still_fails=lambda: self._misses(last))
-        reached = self._reached()
+            return Judgement(False, len(lacking), still_fails=lambda: self._misses(last))
+        if not (reached := self._reached()):
+            return Judgement(False, self.scene.facts.nodes.count)
         since = self.scene.facts.deliveries.last_arrival(self.name, reached)
-        return Judgement(bool(reached), since=since)
+        return Judgement(True, len(reached), since=since)
 
     def may_need_time(self) -> bool:
         """Return whether all missing events can still arrive."""
@@ -167,8 +168,11 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
     def judge(self) -> Judgement:
         firsts = self._firsts()
         if missing := [name for name, time in firsts.items() if time == math.inf]:
-            return Judgement(False, still_fails=lambda: self._first(missing[-1]) == math.inf)
-        return Judgement(bool(firsts), since=max(firsts.values(), default=None))
+            last = missing[-1]
+            return Judgement(False, len(firsts), still_fails=lambda: self._first(last) == math.inf)
+        if not firsts:
+            return Judgement(False, self.scene.facts.nodes.count)
+        return Judgement(True, len(firsts), since=max(firsts.values()))
 
     def measured(self) -> str:
         """Return the time of the last reply, or the nodes that have not replied."""
@@ -265,9 +269,9 @@ class QueuesCheck(CheckKind, tag="queues"):
     def judge(self) -> Judgement:
         """Evaluate the check against the peaks since its start."""
         too_deep = self._too_deep()
-        has_run = self.scene.backend.now > self.scene.start
-        saw_every_depth = has_run and not (self._unread() or self._is_sampled)
-        return Judgement(not too_deep, looked=bool(too_deep) or saw_every_depth)
+        if too_deep or self._unread() or self._is_sampled:
+            return Judgement(not too_deep, len(too_deep))
+        return Judgement(True, self.scene.count_observers())
 
     def without_data(self) -> str:
         """Name the queues that the nodes do not report, or say what their samples have shown."""

@@ -31,9 +31,8 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
 
     def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
-        facts = self.scene.facts
-        looked = self.scene.backend.now > self.scene.start and bool(facts.nodes.running)
-        return Judgement(facts.messages.error_count == self.scene.before.errors, looked=looked)
+        count = self.scene.facts.messages.error_count - self.scene.before.errors
+        return Judgement(not count, count + self.scene.count_observers())
 
     def measured(self) -> str:
         """Return the number of errors, and the first few."""
@@ -53,6 +52,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     SHORT: ClassVar[str] = "max"
     READS: ClassVar = ("health",)
     HAS_HISTORY: ClassVar[bool] = True
+    NEEDS_NODES: ClassVar[bool] = False
     WAIT_INTERVAL: ClassVar[float] = 1.0
     EXPECTED: ClassVar[str] = "no local health score is above {check.max}"
     max: int = 0
@@ -77,19 +77,12 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
         self._worst = 0
         """The highest score in any evaluation."""
 
-    def _read_scores(self) -> Mapping[str, int] | None:
-        """Return the scores above 0 of the running nodes; None if no node is running."""
-        health, lives = self.scene.facts.lists.health, self.scene.facts.nodes.lives
-        if "running" not in lives.values():
-            return None
-        return {name: health[name] for name in health if lives.get(name) == "running"}
-
     def judge(self) -> Judgement:
-        scores = self._read_scores()
-        self._scores = scores or {}
+        health, running = self.scene.facts.lists.health, self.scene.facts.nodes.with_life("running")
+        self._scores = {name: score for name, score in health.items() if name in running}
         worst = max(self._scores.values(), default=0)
         self._worst = max(self._worst, worst)
-        return Judgement(worst <= self.max, looked=scores is not None)
+        return Judgement(worst <= self.max, len(running))
 
     def measured(self) -> str:
         """Return the highest score, or the nodes above the limit."""
@@ -122,8 +115,8 @@ class InvariantsCheck(CheckKind, tag="invariants"):
 
     def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
-        looked = self.scene.backend.now > self.scene.start
-        return Judgement(not self._found(), looked=looked)
+        count = len(self._found())
+        return Judgement(not count, count + self.scene.count_observers())
 
     def _undecided(self) -> Mapping[str, float]:
         return ability(self.scene.backend, Inspection).undecided_invariants()

@@ -7,6 +7,7 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Targets
@@ -56,7 +57,7 @@ class FinishedCheck(CheckKind, tag="finished"):
         if expectation.always:
             yield Problem(f"{key}.always", "not supported by finished; use within or at")
 
-    def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
+    def time_needed(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
         return STEP_TIMEOUT
 
     def begin(self, scene: Scene) -> None:
@@ -72,7 +73,7 @@ class FinishedCheck(CheckKind, tag="finished"):
 
     def judge(self) -> Judgement:
         last = self._last_exit()
-        return Judgement(last is not None, since=last)
+        return Judgement(last is not None, len(self._nodes), since=last)
 
     def measured(self) -> str:
         """Return when the last test finished, or what the others are doing."""

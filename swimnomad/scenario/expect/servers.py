@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.history import (
     ANSWER_TIME,
     KEPT,
@@ -60,13 +61,13 @@ class LeaderCheck(CheckKind, tag="leader"):
     by: Targets = ("*",)
     none: bool = False
 
-    def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
+    def time_needed(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
         """Return the maximum duration of an election."""
         return election_bound(cluster.agent_values["raft_multiplier"])
 
-    def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
+    def reaction_time(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
         """Return the election bound: Raft notices a fault long before gossip does."""
-        return self.time_needed(cluster, count)
+        return self.time_needed(cluster, bound)
 
     @property
     def expects_health(self) -> bool:
@@ -98,7 +99,9 @@ class LeaderCheck(CheckKind, tag="leader"):
         self._leaders, self._wrong = [], []
         for servers in facts.nodes.groups(asked):
             self._look(servers, facts.raft.views)
-        return Judgement(bool(asked) and not self._wrong, looked=bool(asked))
+        if not (self.none or facts.nodes.running_servers):
+            return Judgement(False, len(facts.nodes.places.servers))
+        return Judgement(bool(asked) and not self._wrong, len(asked))
 
     def _look(self, servers: Sequence[str], views: Mapping[str, RaftInfo]) -> None:
         """Evaluate the servers of one region."""
@@ -150,9 +153,7 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
     def judge(self) -> Judgement:
         leadership = self.scene.facts.leadership
         self._count = leadership.changes - self.scene.before.leader_changes
-        return Judgement(
-            self._count <= self.max, looked=bool(leadership.regions), count=self._count
-        )
+        return Judgement(self._count <= self.max, len(leadership.regions), count=self._count)
 
     def without_data(self) -> str:
         return "no leader was ever elected; let a majority of the servers run for longer"
@@ -180,13 +181,18 @@ class PeersCheck(CheckKind, tag="peers"):
     RECOVERS: ClassVar[bool] = True
     EXPECTED: ClassVar[str] = "the Raft peers and the live members are exactly the running servers"
 
-    def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
+    def time_needed(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
         """Return the convergence bound plus the time that the leader takes to react."""
-        return peers_bound(cluster.bound(count), cluster.agent_values["raft_multiplier"])
+        return peers_bound(bound, cluster.agent_values["raft_multiplier"])
 
     def judge(self) -> Judgement:
-        has_servers = bool(self.scene.facts.nodes.running_servers)
-        return Judgement(has_servers and not any(self._wrong()), looked=has_servers)
+        nodes = self.scene.facts.nodes
+        holds = bool(nodes.running_servers) and not any(self._wrong())
+        return Judgement(holds, len(nodes.places.servers))
+
+    def sees_removals(self, *, has_passed: bool) -> bool:
+        """Return whether the check has failed, since a leader removes a server that is reaped."""
+        return not has_passed
 
     def _wrong(self) -> Iterator[tuple[str, str, str]]:
         """Yield the wrong entries of each server, as input for `grouped`."""
@@ -244,6 +250,9 @@ class WritesCheck(CheckKind):
         super().begin(scene)
         self._found = ""
 
+    def may_need_time(self) -> bool:
+        return False
+
     def without_data(self) -> str:
         return "no client request succeeded; run the `write` step while there is a leader"
 
@@ -271,9 +280,9 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
         else:
             self._found = f"the history of {some(judgement.undecided)} is too complex to check"
             self._found += "; lower the `rate` or the `clients` of the `write` step"
-            return Judgement(False, is_unknown=True)
+            return Judgement(False, count, is_unknown=True)
         holds = judgement.status is HistoryStatus.LINEARIZABLE
-        return Judgement(holds, looked=count > 0, shows_lost_data=not holds)
+        return Judgement(holds, count, shows_lost_data=not holds)
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
@@ -300,16 +309,16 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
             else write
             for write in self.scene.facts.history.kept
         ]
-        looked = any(access.outcome is AccessOutcome.DONE for access in writes)
+        examined = sum(access.outcome is AccessOutcome.DONE for access in writes)
         if answer.outcome is not AccessOutcome.DONE:
             self._found = f"cannot read the tokens: {answer.why}; end the faults first"
-            return Judgement(False, looked=looked, is_unknown=True)
+            return Judgement(False, examined, is_unknown=True)
         names = [name for name in answer.names if name.startswith(KEPT)]
         census = take_census(writes, names)
         wrong = {"lost": census.lost, "doubled": census.doubled, "refused": census.ghosts}
         found = [f"{what}: {some([*map(str, them)])}" for what, them in wrong.items() if them]
         self._found = f"{'; '.join(found) or 'no lost writes'} ({_fates(writes)})"
-        return Judgement(not found, looked=looked, shows_lost_data=bool(found))
+        return Judgement(not found, examined, shows_lost_data=bool(found))
 
     async def _all_tokens(self) -> TokenAnswer:
         backend = self.scene.backend

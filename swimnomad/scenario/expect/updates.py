@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar, Literal, Self
 from msgspec.structs import replace
 
 from swimnomad.base.prose import listed, plural
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.queues import LOAD_TIME_MIN, Backlog
 from swimnomad.scenario.facts.ring import QuorumLoss, UnhealthyEpisode
 from swimnomad.scenario.facts.updates import COUNT_INTERVAL, UpdateStream, count_of
@@ -88,7 +89,10 @@ class DeliveredCheck(CheckKind, tag="delivered"):
         stream = self._stream
         holds = self._in_time(stream) >= count_of(self.fraction, self._due(stream))
         is_open = not holds and self._may_still_pass(stream)
-        return Judgement(holds, looked=self._due(stream) > 0, is_unknown=is_open)
+        return Judgement(holds, self._due(stream), is_unknown=is_open)
+
+    def may_need_time(self) -> bool:
+        return self.within is None
 
     def time_to_decide(self) -> float:
         return COUNT_INTERVAL if self.judge().is_unknown else 0.0
@@ -138,6 +142,9 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
         if expectation.always or expectation.within is not None:
             yield Problem(key, "needs the whole time of the load; use `at`, or omit the time")
 
+    def may_need_time(self) -> bool:
+        return False
+
     def _growing(self) -> list[Backlog]:
         backlogs = self.scene.facts.queues.backlogs
         return [one for one in backlogs if one.load_end > self.scene.start and one.trend]
@@ -152,7 +159,7 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
         is_brief = all(one.load_time < LOAD_TIME_MIN or not one.growth for one in growing)
         return Judgement(
             not (growing or has_dropped),
-            looked=self.scene.backend.now > self.scene.start,
+            self.scene.count_observers(),
             is_unknown=bool(growing) and is_brief and not has_dropped,
         )
 
@@ -186,7 +193,7 @@ class RingCheck(CheckKind):
         if not survey.cluster.has_ring or survey.has_outside:
             yield Problem(key, "needs a simulated ring: the product loki, mimir or tempo")
 
-    def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
+    def reaction_time(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
         values = cluster.agent_values
         return float(values["heartbeat_timeout"] + values["heartbeat_period"] + 1)
 
@@ -215,8 +222,8 @@ class UnhealthyEntriesCheck(RingCheck, tag="unhealthy-entries"):
         return [one for one in later if one.node in nodes]
 
     def judge(self) -> Judgement:
-        count, has_ring = len(self._episodes()), self.scene.facts.ring.settings is not None
-        return Judgement(count <= self.max, looked=has_ring, count=count)
+        count, entries = len(self._episodes()), self.scene.facts.ring.entries
+        return Judgement(count <= self.max, len(entries), count=count)
 
     def measured(self) -> str:
         episodes, now = self._episodes(), self.scene.backend.now
@@ -247,8 +254,8 @@ class RingQuorumCheck(RingCheck, tag="ring-quorum"):
 
     def judge(self) -> Judgement:
         count = sum(map(len, self._losses().values()))
-        looked = bool(count) or self.scene.facts.ring.had_quorum
-        return Judgement(not count, looked=looked, count=count)
+        ring = self.scene.facts.ring
+        return Judgement(not count, count + len(ring.entries) * ring.had_quorum, count=count)
 
     def without_data(self) -> str:
         return "the ring never had a quorum; it needs more nodes, or a lower `replication_factor`"

@@ -66,6 +66,9 @@ class ConvergedCheck(CheckKind, tag="converged"):
     def judge(self) -> Judgement:
         return _judge_watch(self._watch)
 
+    def sees_removals(self, *, has_passed: bool) -> bool:
+        return False
+
     def measured(self) -> str:
         """Describe the convergence time, or the first few incorrect views."""
         scene, watch = self.scene, self._watch
@@ -96,13 +99,18 @@ class AgreeCheck(CheckKind, tag="agree"):
     def judge(self) -> Judgement:
         """Compare the nodes that have the same label."""
         facts, lists, pools = self.scene.facts, self._lists, self.scene.facts.nodes.pools()
+        compared = sum(len(pool) for pool in pools if len(pool) > 1)
         if outdated := next(self._outdated(), None):
-            return Judgement(False, still_fails=partial(facts.lists.has_wrong_address, *outdated))
+            still_fails = partial(facts.lists.has_wrong_address, *outdated)
+            return Judgement(False, compared, still_fails=still_fails)
         for dispute in filter(None, map(lists.dispute, pools)):
             still_fails = partial(self._differ, dispute)
-            return Judgement(False, broken=lists.first_wrong, still_fails=still_fails)
-        looked = any(len(pool) > 1 for pool in pools)
-        return Judgement(True, lists.holds_since, lists.first_wrong, looked)
+            return Judgement(False, compared, broken=lists.first_wrong, still_fails=still_fails)
+        return Judgement(True, compared, lists.holds_since, lists.first_wrong)
+
+    def sees_removals(self, *, has_passed: bool) -> bool:
+        """Return whether the lists differ, since equal ones lose the same members."""
+        return not has_passed
 
     def measured(self) -> str:
         """Describe which nodes disagree with the majority, with one example."""
@@ -205,8 +213,15 @@ class StatusCheck(CheckKind, tag="status"):
         if not (self.tags and judgement.holds):
             return judgement
         if pair := next(self._wrong_tags(), None):
-            return Judgement(False, still_fails=partial(self._lacks_tags, *pair))
+            return Judgement(
+                False, judgement.examined, still_fails=partial(self._lacks_tags, *pair)
+            )
         return replace(judgement, since=None)  # The tags may have arrived after the statuses.
+
+    def sees_removals(self, *, has_passed: bool) -> bool:
+        if "none" in self.seen:
+            return not has_passed
+        return has_passed and not {"failed", "left"}.isdisjoint(self.seen)
 
     def _wrong_tags(self) -> Iterator[Pair]:
         observers = list(self._by.nodes() & self.scene.facts.nodes.with_life("running"))
@@ -299,8 +314,8 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     def judge(self) -> Judgement:
         pairs = self._pairs()
         if wrong := next(filter(self._deviates, pairs), None):
-            return Judgement(False, still_fails=partial(self._deviates, wrong))
-        return Judgement(bool(pairs), since=self._since, looked=bool(pairs))
+            return Judgement(False, len(pairs), still_fails=partial(self._deviates, wrong))
+        return Judgement(bool(pairs), len(pairs), since=self._since)
 
     def _deviates(self, pair: Pair) -> bool:
         return self._story(*pair) != list(self.seen)
@@ -344,9 +359,9 @@ def _judge_watch(watch: ListWatch) -> Judgement:
         breach = f"{observer} {entry}"
     return Judgement(
         watch.holds_since is not None,
+        watch.pairs,
         since=watch.holds_since,
         broken=watch.first_wrong,
-        looked=watch.has_pairs,
         breach=breach,
     )
 

@@ -26,7 +26,6 @@ class ReportedLists(Protocol):
     strangers: dict[str, dict[str, str]]
     wrong_addresses: dict[str, dict[str, bool]]
     ever_failed: set[str]
-    suspects: dict[str, set[str]]
     keep_dead: bool
 
 
@@ -68,13 +67,6 @@ class DictTables:
             for name in self._nodes.lives
             if name in self._lists.ever_failed and any(one.get(name) == "failed" for one in lists)
         ]
-
-    def has_suspicions(self, nodes: NodeSet) -> bool:
-        return any(
-            node in nodes and suspect in nodes
-            for node, suspects in self._lists.suspects.items()
-            for suspect in suspects
-        )
 
     def watch(self, rule: ListRule, now: float) -> PairWatch:
         lists, nodes = self._lists, self._nodes

@@ -69,10 +69,9 @@ class ReportSingledOut(RunEvent, frozen=True):
 
 
 class BatchEnded(RunEvent, frozen=True):
-    """The facts are complete up to `time`. A status or a suspicion last changed at `changed_at`."""
+    """The facts are complete up to `time`."""
 
     time: float
-    changed_at: float
 
 
 class StrangerListed(RunEvent, frozen=True):
@@ -135,7 +134,7 @@ class MemberLists:
         self.suspects: dict[str, set[str]] = {}
         """The members that each node suspects. In `views` they are alive."""
         self.changed_at = 0.0
-        """When a status last changed, as far as that is known."""
+        """When a status or a suspicion in `views` last changed."""
         self.health: dict[str, int] = {}
         """The local health scores that are not 0."""
         self.has_membership = True
@@ -238,7 +237,6 @@ class MemberLists:
     @on(BatchEnded, "views")
     def _on_batch_ended(self, event: BatchEnded) -> None:
         self.converged_since = self.converged.holds_since
-        self.changed_at = max(self.changed_at, event.changed_at)
 
     @on(LeavingChanged, "views")
     def _on_leaving(self, event: LeavingChanged) -> Change | None:

@@ -79,10 +79,6 @@ class PairWatch:
         self.first_entry: tuple[str, str, str] | None = None
         self._recount(now)
 
-    @property
-    def has_pairs(self) -> bool:
-        return self.pairs > 0
-
     def follow(self, change: Change) -> None:
         """Update the counts after a change of the facts."""
         if type(change) is Report:

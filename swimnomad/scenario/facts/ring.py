@@ -39,13 +39,13 @@ class RingView(NamedTuple):
 class RingSampled(RunEvent, frozen=True):
     """The copies of the ring on all running nodes.
 
-    `is_ageing` says whether any healthy entry is older than `RingSettings.fresh_for`.
+    `oldest_age` is the age of the oldest healthy entry in any copy, in seconds.
     """
 
     time: float
     settings: RingSettings
     views: Sequence[RingView]
-    is_ageing: bool
+    oldest_age: float
 
 
 @dataclass(eq=False)
@@ -90,13 +90,10 @@ class Ring:
         self.losses: dict[Request, list[QuorumLoss]] = {"writes": [], "reads": []}
         self.had_quorum = False
         """Whether any node's copy has ever allowed all requests."""
-        self.is_ageing = False
-        self.may_recover = False
-        """Whether a node has an unhealthy entry of a peer that it can reach."""
         self._sample: RingSampled | None = None
         self._sampled = self._ready = nodes.numbering.none()
         """The nodes whose present process is in that sample, and those that have had a quorum."""
-        self._entries = nodes.numbering.none()
+        self.entries = nodes.numbering.none()
         """The nodes that any copy has ever listed."""
         self._open: dict[str, UnhealthyEpisode] = {}
         self._zones: dict[str, NodeSet] = {}
@@ -118,13 +115,13 @@ class Ring:
 
     @on(RingSampled, "ring")
     def _on_sample(self, event: RingSampled) -> None:
-        self.settings, self.is_ageing = event.settings, event.is_ageing
+        self.settings = event.settings
         self._sample, self._sampled = event, self._nodes.with_life("running")
         self._judge(event, event.time)
 
     def _judge(self, event: RingSampled, now: float) -> None:
         """Update the episodes from the latest copies, and the processes and faults of now."""
-        numbering, self.may_recover = self._nodes.numbering, False
+        numbering = self._nodes.numbering
         running = self._nodes.with_life("running")
         counted = self._sampled & running
         sides = list(self._sides(now))
@@ -134,12 +131,11 @@ class Ring:
             everyone, listed, unhealthy = (NodeSet(numbering, bits) for bits in view)
             if not (everyone := everyone & counted):
                 continue
-            self._entries |= listed
+            self.entries |= listed
             by_entries[unhealthy] += len(everyone)
             for side, reachable in sides:
                 if not (observers := everyone & side):
                     continue
-                self.may_recover |= bool(unhealthy & reachable)
                 failing = unhealthy | (listed - reachable)
                 requests = self._failing_requests(event.settings, listed, failing)
                 if not requests:
@@ -164,7 +160,7 @@ class Ring:
         )
         if settings.unregister_on_shutdown:
             down -= self._nodes.with_life("left")
-        return down & self._entries
+        return down & self.entries
 
     def _sides(self, now: float) -> Iterator[tuple[NodeSet, NodeSet]]:
         """Yield the groups that partitions have formed, each with the nodes that it can reach."""

@@ -85,8 +85,8 @@ class ListWatch(Protocol):
     """The observer, subject and status of an entry that was wrong at `first_wrong`."""
 
     @property
-    def has_pairs(self) -> bool:
-        """Whether the rule currently applies to any entry."""
+    def pairs(self) -> int:
+        """The number of entries to which the rule currently applies."""
         ...
 
     def follow(self, change: Change) -> None:
@@ -251,10 +251,6 @@ class ListTables(Protocol):
 
     def failed_members(self) -> list[str]:
         """Return the members that at least one running node lists as failed."""
-        ...
-
-    def has_suspicions(self, nodes: NodeSet) -> bool:
-        """Return whether any of these running nodes suspects another of them."""
         ...
 
     def watch(self, rule: ListRule, now: float) -> ListWatch:

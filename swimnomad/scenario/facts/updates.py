@@ -98,10 +98,6 @@ class Updates:
         self.changed_at = -math.inf
         """When an update was last sent or delivered, to within `COUNT_INTERVAL`."""
 
-    def are_missing(self) -> bool:
-        """Return whether any delivery is still expected."""
-        return any(stream.missing for stream in self.streams.values())
-
     def of_step(self, place: str = "") -> UpdateStream:
         """Return the updates of a step and of the steps inside it; by default, all updates."""
         total = UpdateStream()

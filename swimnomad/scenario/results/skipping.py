@@ -92,7 +92,7 @@ def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
     nodes = sum(cluster.sizes.values())
     if scenario.skip_idle or runs * seconds * nodes < LONG_NODE_SECONDS:
         return ""
-    from swimnomad.sim.idle import MISSED_MAX, link_obstacle, longest_delay
+    from swimnomad.sim.idle import MISSED_MAX, link_obstacle
     from swimnomad.sim.loss_risk import LossRisk
 
     swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
@@ -100,9 +100,10 @@ def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
     is_faulty = any(
         one.corrupt or one.duplicate or one.reorder for one in (network, *network.links)
     )
-    if is_faulty or link_obstacle(links) or 2 * longest_delay(links) >= swim.probe_timeout:
+    delay = max(link.latency.longest for link in links)
+    if is_faulty or link_obstacle(links) or 2 * delay >= swim.probe_timeout:
         return ""
-    risk = LossRisk(links, longest_delay(links), is_tcp=cluster.definition.packets == "tcp")
+    risk = LossRisk(links, delay, is_tcp=cluster.definition.packets == "tcp")
     if nodes * seconds * risk.suspicions(swim, nodes) >= MISSED_MAX:
         return ""
     recovery = RECOVERY_PROBES * swim.probe_interval

@@ -8,9 +8,9 @@ on that interval, with its times, so they see every state and need no polling.
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from copy import copy
 from functools import partial
 from typing import NamedTuple
 
@@ -22,17 +22,12 @@ from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.stream import CheckInputs, EventStream
 from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP
-from swimnomad.scenario.running.effects import Effects
-from swimnomad.scenario.running.ending import at_the_end
-from swimnomad.scenario.running.pending import (
-    Disturbance,
-    Followers,
-    Interval,
-    Moment,
-    Pending,
-    Phase,
-    StepPhase,
-)
+from swimnomad.scenario.results.verdicts import END_OF_FAULTS
+from swimnomad.scenario.running.ending import Trend, at_the_end
+from swimnomad.scenario.running.judges import AlwaysJudge, AtJudge, Followers, Judge
+from swimnomad.scenario.running.moments import BeforeFault, Interval, Moment, Phase, StepPhase
+from swimnomad.scenario.running.rest import Rest
+from swimnomad.scenario.running.within import WithinJudge
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.check import CheckKind, Expectation
@@ -61,11 +56,11 @@ class Checker(CheckInputs):
         self._scenario, self._backend, self._stream = scenario, backend, stream
         self._facts, self._timeline = stream.facts, stream.timeline
         self._followers: Followers = {}
-        self._origin = scenario.settle
-        self._pending = list(map(self._new_pending, scenario.expect))
-        self._unfinished = list(self._pending)
+        self._judges = list(map(self._new_judge, scenario.expect))
+        self._unfinished = list(self._judges)
         """The checks that may still take inputs. A long script has many that do not."""
-        self._watching: list[Pending] = []
+        self._watching: list[Judge] = []
+        self._trends: defaultdict[Judge, Trend] = defaultdict(Trend)
         self._unexpired: list[_Unexpired] = []
         self._time = 0.0
         """The start of the current interval."""
@@ -75,8 +70,13 @@ class Checker(CheckInputs):
         self.last_step: tuple[float, str] | None = None
         """The start time and place of the step that started last."""
 
-    def _new_pending(self, expectation: Expectation) -> Pending:
-        return Pending(expectation, self._scenario, self._origin, self._stream, self._followers)
+    def _new_judge(self, expectation: Expectation) -> Judge:
+        kind = AlwaysJudge if expectation.always else Judge
+        if expectation.at is not None:
+            kind = AtJudge
+        elif expectation.within is not None:
+            kind = WithinJudge
+        return kind(expectation, self._scenario, self._stream, self._followers)
 
     @property
     def _is_converged(self) -> bool:
@@ -84,11 +84,11 @@ class Checker(CheckInputs):
 
     def results(self) -> list[CheckResult]:
         """Return the results so far, in file order."""
-        return [pending.result for pending in self._pending if pending.result]
+        return [judge.result for judge in self._judges if judge.result]
 
     def undecided(self) -> list[str]:
         """Return the names of the running checks that must finish before the run ends."""
-        return [pending.expectation.word for pending in self._watching if pending.is_open]
+        return [judge.expectation.word for judge in self._watching if judge.is_open]
 
     def time_to_decide(self) -> float:
         """Return how much longer a run without `duration` must last for its untimed checks."""
@@ -97,13 +97,14 @@ class Checker(CheckInputs):
 
     def note_trends(self) -> None:
         """Let each undecided check note whether it has become worse since the last call."""
-        for pending in self._unfinished:
-            pending.note_trend(self._backend.now)
+        for judge in self._unfinished:
+            if (check := judge.check) and judge.result is None and not check.IS_SAMPLED:
+                self._trends[judge].add(self._backend.now, check.judge())
 
     @property
-    def last(self) -> Pending:
+    def last(self) -> Judge:
         """The state of the scenario's last check."""
-        return self._pending[-1]
+        return self._judges[-1]
 
     @property
     def awaits_faults(self) -> bool:
@@ -115,8 +116,8 @@ class Checker(CheckInputs):
     def next_time(self) -> float:
         """Return when the loop should next call `take_turn`, so that no result is held back."""
         time = self._time + POLL if self._aspects else math.inf
-        for pending in self._watching:
-            time = min(time, pending.due)
+        for judge in self._watching:
+            time = min(time, judge.due)
         for unexpired in self._unexpired:
             time = min(time, unexpired.end)
         return time
@@ -131,12 +132,12 @@ class Checker(CheckInputs):
             return []
         self._end_steps(lambda unexpired: has_reached(unexpired.end))
         self._evaluate(Moment)
-        due = (pending for pending in self._watching if pending.due <= now + EPSILON)
-        return [partial(self._sample, pending) for pending in due]
+        due = (judge for judge in self._watching if judge.due <= now + EPSILON)
+        return [partial(self._sample, judge) for judge in due]
 
     def before_disturbance(self) -> None:
         """Decide the checks of earlier steps where possible, before a fault starts or ends."""
-        self._evaluate(Disturbance)
+        self._evaluate(BeforeFault)
         self._aspects.add("nodes")
 
     def before_change(self, now: float, aspects: tuple[Aspect, ...] = ("nodes",)) -> None:
@@ -177,28 +178,28 @@ class Checker(CheckInputs):
 
     def _publish(self, moment: Moment) -> None:
         self._timeline.add(moment)
-        for pending in self._watching:
-            pending.take(moment)
-            if not pending.is_watching:
+        for judge in self._watching:
+            judge.take(moment)
+            if not judge.is_watching:
                 self._update_watching()
 
     def _update_watching(self) -> None:
         self._unfinished = [
-            pending for pending in self._unfinished if pending.result is None or pending.is_watching
+            judge for judge in self._unfinished if judge.result is None or judge.is_watching
         ]
-        self._watching = [pending for pending in self._unfinished if pending.is_watching]
+        self._watching = [judge for judge in self._unfinished if judge.is_watching]
 
-    async def _sample(self, pending: Pending) -> None:
+    async def _sample(self, judge: Judge) -> None:
         moment = Moment(self._backend.now, self._is_converged)
-        pending.due = math.inf
+        judge.due = math.inf
         try:
-            await pending.sample()
+            await judge.sample()
         except OperationError:
-            pending.stop()  # Otherwise the run would wait for it forever.
+            judge.stop()  # Otherwise the run would wait for it forever.
             raise
         else:
-            if pending.is_watching:
-                pending.evaluate(moment)
+            if judge.is_watching:
+                judge.evaluate(moment)
         finally:
             self._update_watching()
 
@@ -206,14 +207,13 @@ class Checker(CheckInputs):
 
     async def open(self, origin: float) -> None:
         """Start the checks that are not tied to a step. The scenario's time starts at `origin`."""
-        self._origin = origin
-        scene = replace(self.scene(origin), usage=await self._usage_for(self._pending))
+        scene = replace(self.scene(origin), usage=await self._usage_for(self._judges))
         self._stream.checker = self
         self.before_change(self._backend.now)
-        for pending in self._pending:
-            pending.origin, expectation = origin, pending.expectation
+        for judge in self._judges:
+            expectation = judge.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
-                pending.begin(scene)
+                judge.begin(scene)
         self._update_watching()
 
     async def before_step(self, step: TimedStep, place: str) -> None:
@@ -237,10 +237,11 @@ class Checker(CheckInputs):
     def after_faults(self, end: float) -> None:
         """Start the checks whose time limit counts from the end of the last step or fault."""
         self.before_change(self._backend.now)
-        for pending in self._pending:
-            if pending.check is None and _follows_faults(pending.expectation):
-                pending.limit_from = "the end of the last step or fault"
-                pending.begin(self.scene(end))
+        for judge in self._judges:
+            is_waiting = judge.check is None and _follows_faults(judge.expectation)
+            if is_waiting and isinstance(judge, WithinJudge):
+                judge.limit_from = END_OF_FAULTS
+                judge.begin(self.scene(end))
         self._update_watching()
 
     def note_phase(
@@ -251,8 +252,8 @@ class Checker(CheckInputs):
         self.before_change(now)
         scene = replace(self.scene(now), usage=usage, detected_nodes=nodes, place=place)
         event = StepPhase(phase, step, scene, tuple(self._facts.faults.recent(now)))
-        for pending in self._tied_to(step):
-            pending.follow_step(event)
+        for judge in self._tied_to(step):
+            judge.follow_step(event)
         self._update_watching()
         return event
 
@@ -268,7 +269,7 @@ class Checker(CheckInputs):
         )
         return Scene(facts, self._backend, self._scenario.cluster, start, before)
 
-    def _tied_to(self, step: TimedStep) -> list[Pending]:
+    def _tied_to(self, step: TimedStep) -> list[Judge]:
         """Return the undecided checks that count from a step; the default is the last step."""
         is_last = any(step is last for last in self._scenario.steps[-1:])
 
@@ -280,56 +281,57 @@ class Checker(CheckInputs):
         return [one for one in self._unfinished if one.result is None and is_tied(one.expectation)]
 
     def _needs_end_of(self, step: TimedStep) -> bool:
-        return any(pending.check is None for pending in self._tied_to(step))
+        return any(judge.check is None for judge in self._tied_to(step))
 
     def _end_steps(self, has_ended: Callable[[_Unexpired], bool]) -> None:
         for unexpired in list(filter(has_ended, self._unexpired)):
             self._unexpired.remove(unexpired)
             self.note_phase("ended", unexpired.step, unexpired.place)
 
-    async def _usage_for(self, checks: list[Pending]) -> dict[str, Usage] | None:
+    async def _usage_for(self, checks: list[Judge]) -> dict[str, Usage] | None:
         """Read the traffic counters if one of these checks needs them to start."""
-        waiting = (pending.expectation.args for pending in checks if pending.check is None)
+        waiting = (judge.expectation.args for judge in checks if judge.check is None)
         is_needed = any(isinstance(check, LoadCheck) for check in waiting)
         return await self._backend.usage() if is_needed else None
 
     # --- results ----------------------------------------------------------------------------------
 
-    async def finish(self, effects: Effects, remedy: str, *, is_set_up: bool = True) -> None:
+    async def finish(self, rest: Rest, remedy: str, *, is_set_up: bool = True) -> None:
         """Finalize the remaining checks. See `at_the_end` for the arguments."""
-        for pending in self._pending:
-            result = await self._result_at_the_end(pending, effects, remedy)
+        for judge in self._judges:
+            result = await self._result_at_the_end(judge, rest, remedy)
             if not (is_set_up or result.passed):  # It would repeat the step's failure.
                 result = result.as_unknown(NOT_SET_UP)
-            self._finalize(pending, result)
+            self._finalize(judge, result)
 
-    async def preview(self, effects: Effects, remedy: str) -> list[CheckResult]:
+    async def preview(self, rest: Rest, remedy: str) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
-        return [await self._result_at_the_end(one, effects, remedy) for one in self._pending]
+        return [await self._result_at_the_end(one, rest, remedy) for one in self._judges]
 
-    async def _result_at_the_end(
-        self, pending: Pending, effects: Effects, remedy: str
-    ) -> CheckResult:
-        result = await self.result_of(pending)
-        return result if pending.result else at_the_end(result, pending, effects, remedy)
+    async def _result_at_the_end(self, judge: Judge, rest: Rest, remedy: str) -> CheckResult:
+        result, check = await self.result_of(judge), judge.check
+        has_failed_for_good = judge.expectation.always and not result.passed
+        if check is None or judge.result or judge.IS_TIMED or has_failed_for_good:
+            return result
+        return at_the_end(result, check, rest, self._trends[judge], remedy)
 
-    async def result_of(self, pending: Pending) -> CheckResult:
+    async def result_of(self, judge: Judge) -> CheckResult:
         """Return what one check has found so far."""
-        if pending.result is None:
-            await pending.sample()
+        if judge.result is None:
+            await judge.sample()
         self._advance(self._backend.now)
-        if pending.result is not None:
-            return pending.result
-        if pending.check is None:
-            word = pending.expectation.word
+        if judge.result is not None:
+            return judge.result
+        if judge.check is None:
+            word = judge.expectation.word
             return CheckResult(word, False, "the check runs", NOT_REACHED, unknown=True)
-        return copy(pending).final_result(self._backend.now)
+        return judge.result_if_ended(self._backend.now)
 
-    def _finalize(self, pending: Pending, result: CheckResult) -> None:
-        if pending.result is None:
-            pending.result = result
+    def _finalize(self, judge: Judge, result: CheckResult) -> None:
+        if judge.result is None:
+            judge.result = result
             self._stream.emit(CheckDecided(self._backend.now, result))
-        pending.stop()
+        judge.stop()
         self._update_watching()
 
 

@@ -2,58 +2,60 @@
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.running.effects import Effect, Effects
-from swimnomad.scenario.running.pending import Pending
+from swimnomad.scenario.results.verdicts import with_remark
+from swimnomad.scenario.running.rest import Rest
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check import CheckKind
+from swimnomad.scenario.steps.base.check_context import Judgement
 
 
-def at_the_end(result: CheckResult, pending: Pending, effects: Effects, remedy: str) -> CheckResult:
+class Trend:
+    """Notes when a check that is judged at the end has last become worse."""
+
+    def __init__(self) -> None:
+        self.worsened_at: float | None = None
+        self._before: Judgement | None = None
+
+    def add(self, now: float, judgement: Judgement) -> None:
+        """Compare an evaluation with the previous one."""
+        before, self._before = self._before, judgement
+        if before and (before.holds > judgement.holds or before.count < judgement.count):
+            self.worsened_at = now
+
+
+def at_the_end(
+    result: CheckResult, check: CheckKind, rest: Rest, trend: Trend, remedy: str
+) -> CheckResult:
     """Return the result that a check has earned if the run ends now.
 
-    A pass becomes unknown if a longer run could undo it. `remedy` says how to get such a run.
+    If a longer run could change the result, it says for how long the check was observed. A pass
+    becomes unknown if that was too short. `remedy` says how to get a longer run.
     """
-    check, expectation = pending.check, pending.expectation
-    if check is None or result.unknown or (expectation.at, expectation.within) != (None, None):
+    if result.unknown or check.is_final(has_passed=result.passed):
         return result
-    if not result.passed:
-        if effect := _awaited_by_failure(check, pending, effects):
-            return _with_text(result, f"{_ended_early(effects, effect.text)}; {remedy}")
-        return result
-    if check.IS_FINAL:
-        return result
-    if doubt := _doubt(check, pending, effects, remedy):
+    now, disturbance = check.scene.backend.now, rest.disturbance
+    remaining = rest.remaining(check, has_passed=result.passed)
+    if awaited := rest.cut_short(check, remaining):
+        calm = show_seconds(now - rest.calm_since)
+        text = f"{calm} after {rest.last_change}, without waiting for {awaited}; {remedy}"
+        if result.passed:
+            return result.as_unknown(f"{result.measured}, but the run ended {text}")
+        return with_remark(result, f"observed for only {text}")
+    if result.passed and (doubt := _doubt(check, rest, trend, remedy)):
         return result.as_unknown(f"{result.measured}, but {doubt}")
-    if fault := effects.lasting_fault:
-        observed = show_seconds(effects.now - max(fault.start, check.scene.start))
-        return _with_text(result, f"observed for {observed} with {fault.noun}")
-    return result
+    start = max(disturbance.start, check.scene.start) if disturbance else check.scene.start
+    observed = f"observed for {show_seconds(now - start)}"
+    if disturbance:
+        return with_remark(result, f"{observed} with {disturbance.noun}")
+    if remaining:
+        return with_remark(result, f"{observed}, without waiting longer for {remaining[0].text}")
+    return with_remark(result, observed) if check.IS_AVERAGE else result
 
 
-def _awaited_by_failure(check: CheckKind, pending: Pending, effects: Effects) -> Effect | None:
-    """Return an effect after which a check that has failed could pass."""
-    if pending.expectation.always or check.KIND in ("count", "") or not check.may_need_time():
-        return None
-    return effects.pending(check) if check.KIND == "news" else effects.cut_short(check)
-
-
-def _doubt(check: CheckKind, pending: Pending, effects: Effects, remedy: str) -> str:
-    """Return why the end of the run does not prove a check that passes; empty if it does."""
-    if effect := effects.cut_short(check):
-        return f"{_ended_early(effects, effect.text)}; {remedy}"
-    if (fault := effects.lasting_fault) and pending.worsened_at is not None:
-        when = show_seconds(pending.worsened_at)
-        return f"{fault.noun} still changed that at {when}; end the fault, or set `duration`"
+def _doubt(check: CheckKind, rest: Rest, trend: Trend, remedy: str) -> str:
+    """Return why a run that was long enough does not prove a check; empty if it does."""
+    if rest.disturbance and trend.worsened_at is not None:
+        noun, when = rest.disturbance.noun, show_seconds(trend.worsened_at)
+        return f"{noun} still changed that at {when}; end the fault, or set `duration`"
     return check.doubt_at_the_end(remedy)
-
-
-def _ended_early(effects: Effects, awaited: str) -> str:
-    passed = show_seconds(effects.now - effects.calm_since)
-    return f"the run ended {passed} after {effects.last_change}, without waiting for {awaited}"
-
-
-def _with_text(result: CheckResult, text: str) -> CheckResult:
-    return replace(result, measured=f"{result.measured}; {text}")

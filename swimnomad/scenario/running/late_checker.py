@@ -14,7 +14,8 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.running.checker import Checker
-from swimnomad.scenario.running.pending import SAMPLE_INTERVAL, Moment, Pending, Phase, StepPhase
+from swimnomad.scenario.running.judges import SAMPLE_INTERVAL, Judge
+from swimnomad.scenario.running.moments import Moment, Phase, StepPhase
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
@@ -61,57 +62,57 @@ class LateChecker(Checker):
             PastNotKept: If that is not possible.
         """
         self._advance(self._backend.now)
-        pending = self._new_pending(expectation)
+        judge = self._new_judge(expectation)
         key = f"{expectation.of} {expectation.args!r}"
         if expectation.at is not None and key in self._reusable:
-            pending.watch(self._reusable[key])
+            judge.watch(self._reusable[key], self._reusable[key].scene.start)
         elif not expectation.args.HAS_HISTORY:
-            self._start_without_history(pending)
+            self._start_without_history(judge)
         elif not expectation.of or expectation.of in self._phases:
-            self._catch_up(pending)
-        if expectation.at is not None and pending.check and pending.follow:
-            self._reusable[key] = pending.check
-            self._followers[key] = self._followers.pop(pending)  # Its result must not stop it.
-        self._pending.append(pending)
-        self._unfinished.append(pending)
+            self._catch_up(judge)
+        if expectation.at is not None and judge.check and judge in self._followers:
+            self._reusable[key] = judge.check
+            self._followers[key] = self._followers.pop(judge)  # Its result must not stop it.
+        self._judges.append(judge)
+        self._unfinished.append(judge)
         self._update_watching()
         self._evaluate(Moment)
 
-    def _catch_up(self, pending: Pending) -> None:
-        step, has_time = pending.expectation.of, pending.expectation.at is not None
+    def _catch_up(self, judge: Judge) -> None:
+        step, has_time = judge.expectation.of, judge.expectation.at is not None
         position = self._phases[step][0][0] if step else 0
         self._timeline.rewind(position)
         if not step:
-            pending.begin(self._opened)
+            judge.begin(self._opened)
         for entry in self._timeline.forward(position):
-            if isinstance(entry, Change) and pending.follow:
-                pending.follow(entry)
+            if isinstance(entry, Change) and judge in self._followers:
+                self._followers[judge](entry)
             elif isinstance(entry, StepPhase) and entry.step.id == step:
-                pending.follow_step(entry)
-            elif isinstance(entry, Moment) and pending.is_watching and not has_time:
-                pending.take(entry)
+                judge.follow_step(entry)
+            elif isinstance(entry, Moment) and judge.is_watching and not has_time:
+                judge.take(entry)
 
-    def _start_without_history(self, pending: Pending) -> None:
+    def _start_without_history(self, judge: Judge) -> None:
         """Start a check that knows only the present, if its result can still be right."""
-        expectation, check, now = pending.expectation, pending.expectation.args, self._backend.now
+        expectation, check, now = judge.expectation, judge.expectation.args, self._backend.now
         if not expectation.of:
-            pending.begin(self._opened)
+            judge.begin(self._opened)
         for _, event in self._phases.get(expectation.of, ()):
-            pending.follow_step(event)
-        if pending.check is None:
+            judge.follow_step(event)
+        if judge.check is None:
             return
-        if isinstance(check, LoadCheck) and pending.check.scene.usage is None:
+        if isinstance(check, LoadCheck) and judge.check.scene.usage is None:
             raise PastNotKept("the traffic counters were not read when it should have started")
-        if expectation.at is not None or (missed := now - pending.start) <= EPSILON:
+        if expectation.at is not None or (missed := now - judge.start) <= EPSILON:
             return
         if not check.IS_SAMPLED:
-            pending.evaluate(Moment(now, self._is_converged))
-            if pending.result is None and pending.has_looked:  # Counts only grow; tests end once.
-                return
-        elif missed < SAMPLE_INTERVAL and now < pending.deadline:
+            judge.evaluate(Moment(now, self._is_converged))
+            if judge.result is None and judge.evidence and judge.evidence.examined:
+                return  # Counts only grow, and tests end once.
+        elif missed < SAMPLE_INTERVAL and now < judge.deadline:
             return
         if capabilities(self._backend.name).is_simulated and not self._facts.nodes.has_outside:
             raise PastNotKept("a scenario file would have evaluated it earlier")
-        if check.IS_SAMPLED and (expectation.always or now > pending.deadline):
+        if check.IS_SAMPLED and (expectation.always or now > judge.deadline):
             why = f"the nodes were not asked in the last {show_seconds(missed)}"
             raise PastNotKept(f"{why}; expect it earlier")

@@ -1,4 +1,4 @@
-"""Plays a scenario file: submits its steps when they are due, and waits for their effects."""
+"""Plays a scenario file: submits its steps when they are due, and waits until they are over."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import final_result
 from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.running.settling import Settling
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend
@@ -57,7 +58,7 @@ class Player:
             if not self._must_stop():
                 is_set_up = bool(run.log.executed or not self._is_strict or not run.log.failures)
                 await self._backend.take_samples()
-                await self._checker.finish(run.effects(), run.remedy, is_set_up=is_set_up)
+                await self._checker.finish(run.rest(), run.remedy, is_set_up=is_set_up)
             result = await final_result(run)
             # A run that stops there has had no time to recover.
             return replace(result, recovered=None) if self._has_lost_quorum() else result
@@ -118,28 +119,8 @@ class Player:
             await run.wait_for_recovery()
         await self._wait_for_checks()
         if not scenario.duration:
-            await self._wait_for_effects()
+            await Settling(run).wait()
         run.lateness.finish(self._backend.now, end)
-
-    async def _wait_for_effects(self) -> None:
-        """Wait until the steps and faults have had their effect, and the checks can be decided."""
-        effects, awaited = self._run.effects(), ""
-        interval = max(effects.config.swim.probe_interval, POLL)
-        fault = effects.lasting_fault
-        # From then on, a check that becomes worse does so because of that fault alone.
-        trend_from = effects.calm_since + effects.bound.detection
-        while True:
-            now = effects.now = self._backend.now
-            if fault and fault.blocks_links and now >= trend_from:
-                self._checker.note_trends()
-            if effect := effects.pending():
-                if effect.text != awaited:
-                    self._stream.on_progress(f"waiting for {(awaited := effect.text)}")
-                await self._loop.wait_until(min(now + interval, effect.until))
-            elif self._checker.time_to_decide():
-                await self._loop.wait_until(now + interval)
-            else:
-                return
 
     async def _wait_for_checks(self) -> None:
         """Wait until all timed checks are decided."""

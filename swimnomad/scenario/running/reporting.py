@@ -27,7 +27,7 @@ def result_so_far(run: Run[Backend]) -> Result:
 
 async def preview(run: Run[Backend]) -> Result:
     """Return the result as if the run ended now. The run can continue afterwards."""
-    checks = await run.checker.preview(run.effects(), run.remedy)
+    checks = await run.checker.preview(run.rest(), run.remedy)
     crashed = crashed_task_checks(run.facts, run.seed)
     return await _complete(run, checks, crashed, is_over=False)
 
@@ -72,7 +72,8 @@ def _figures(
     )
     backend.report_counters()
     result = figures_of(scenario, facts, checks, on=backend.name, seed=run.seed, now=backend.now)
-    skipped = skipped_time(run.loop.idle, backend.now) if scenario.skip_idle else None
+    idle = run.loop.idle
+    skipped = skipped_time(idle, backend.now) if scenario.skip_idle or idle else None
     return replace(
         result, skipped=skipped, late_steps=run.lateness.steps, fault_costs=run.fault_costs()
     )

@@ -24,15 +24,15 @@ from swimnomad.scenario.results.result import FaultCost, Load
 from swimnomad.scenario.results.skipping import promised_seconds
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.checker import Checker
-from swimnomad.scenario.running.effects import Effects
 from swimnomad.scenario.running.lateness import Lateness
 from swimnomad.scenario.running.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.running.opening import start_cluster
 from swimnomad.scenario.running.outage_watch import OutageWatch
+from swimnomad.scenario.running.rest import Rest
 from swimnomad.scenario.running.run_loop import RunLoop
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.running.traffic import TrafficMeter
-from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
@@ -295,18 +295,16 @@ class Run[B: Backend]:
 
     # --- results ----------------------------------------------------------------------------------
 
-    def effects(self) -> Effects:
-        """Return the effects of the steps so far."""
+    def rest(self) -> Rest:
+        """Return what can still change if no further step runs."""
         steps, unfinished = self.log.executed, self.unfinished_actions()
-        calm_since, now = self.loop.calm_since, self.backend.now
-        has_raft = runs_raft(self.scenario.cluster, self.backend.name)
-        return Effects(
-            self.scenario, self.facts, steps, unfinished, calm_since, now, has_raft=has_raft
+        return Rest(
+            self.scenario, self.backend, self.facts, steps, unfinished, self.loop.calm_since
         )
 
     @property
     def remedy(self) -> str:
-        """How to make the run last until those effects are over."""
+        """How to make the run last until its cluster is at rest."""
         scenario = self.scenario
         if self.log.failures and not scenario.exact_timing:
             return "fix the failed step"

@@ -18,8 +18,8 @@ from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
+from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
 from swimnomad.scenario.spec.quantities import (
     Duration,
     Nodes,
@@ -256,10 +256,15 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         return added
 
     @property
+    def serf_config(self) -> SerfConfig:
+        """The gossip settings of the nodes that have none of their own."""
+        swim = gossip_settings(self.profile, self.scale)
+        return serf_settings(self.settings, SerfConfig(swim=swim))
+
+    @property
     def event_buffer(self) -> int:
         """The number of Lamport times for which a node accepts user events."""
-        swim = gossip_settings(self.profile)
-        return serf_settings(self.settings, SerfConfig(swim=swim)).event_buffer
+        return self.serf_config.event_buffer
 
     def key_of(self, value: object) -> bytes:
         """Return the key for a value of the setting `encrypt`; empty for no encryption."""
@@ -447,9 +452,9 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """Return the entry of `programs` with this name, or else the built-in product."""
         return self.programs.get(name) or Program(product=name)
 
-    def bound(self, nodes: int) -> ConvergenceBound:
-        """Return the convergence bound of this cluster at a size of `nodes`."""
-        return convergence_bound(nodes, self.profile, self.scale, self.settings)
+    def bound(self, nodes: int, silent: int = 1) -> ConvergenceBound:
+        """Return the convergence bound of this cluster; see `bound_of`."""
+        return bound_of(self.serf_config, nodes, silent)
 
     def label_of(self, name: str) -> str:
         """Return a node's initial label, or an empty string."""

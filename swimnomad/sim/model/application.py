@@ -11,6 +11,7 @@ import numpy as np
 from swimnomad.sim.model.arrays import Ints, where
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.loops.holdings import update_of
 from swimnomad.sim.model.loops.updates import schedule_tick
 
 
@@ -124,6 +125,10 @@ class ModelApplication:
         if len(self._ring_keys) < self._state.key_count:
             held = held[:, self._ring_keys]
         return np.array(self._ring_members, int), held[observers]
+
+    def time_of(self, value: int) -> float:
+        """Return when the update with a value was sent."""
+        return update_of(self._tables.pool, value).time
 
     def first_value_from(self, time: float) -> int:
         """Return a value that only the updates from this time on reach."""

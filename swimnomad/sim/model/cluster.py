@@ -53,6 +53,7 @@ class ModelCluster:
         tcp: The transport settings if probes and gossip use TCP; None for UDP.
 
     Attributes:
+        tunings: The distinct settings of the members; see `Member.tuning`.
         listeners: Functions that are called with each batch of new rows in the log.
 
     Raises:
@@ -83,8 +84,8 @@ class ModelCluster:
         store_settings(
             tables, config, sizes or MessageSizes(), joins or JoinRules(), has_serf=has_serf
         )
-        self._tunings = [config]
-        store_tunings(tables, self._tunings)
+        self.tunings = [config]
+        store_tunings(tables, self.tunings)
         self.network = ModelNetwork(tables, paths, tcp)
         self.peers: Records = tables.allocate("peers", capacity)
         self.members: Records = tables.allocate("members", capacity)
@@ -163,14 +164,14 @@ class ModelCluster:
         Raises:
             UsageError: If a setting is out of range, or there are too many combinations.
         """
-        if config not in self._tunings:
+        if config not in self.tunings:
             check_settings(config.swim, self.capacity, self.config.swim)
-            if len(self._tunings) == TUNINGS_MAX:
+            if len(self.tunings) == TUNINGS_MAX:
                 raise UsageError(f"the model supports {TUNINGS_MAX} combinations of settings")
-            self._tunings.append(config)
-            store_tunings(self.tables, self._tunings)
+            self.tunings.append(config)
+            store_tunings(self.tables, self.tunings)
             self.tables.reserve()
-        self.members["tuning"][members] = self._tunings.index(config)
+        self.members["tuning"][members] = self.tunings.index(config)
         peers = self.tables.pool.peers
         self.command(layout.RETUNE, (one for one in members if peers[one].life != layout.STOPPED))
 

@@ -89,13 +89,13 @@ class ModelLists:
         listed: Ints = subjects[is_settled | (self.count_listing(subjects, status) > 0)]
         return listed
 
-    def has_suspicions(self, members: Ints) -> bool:
-        """Return whether any of these live members suspects another of them."""
+    def count_suspicions(self, members: Ints) -> int:
+        """Return the number of suspicions that these live members have of each other."""
         slots = self._peers["slot"][members]
         slots = slots[slots != NO_SLOT]
         suspected = slots[self._tables["subjects"]["suspecting"][slots] > 0]
-        blocks = _blocks(self._tables.views["rank"], members, suspected)
-        return any((ranks & STATE == SUSPECT).any() for ranks in blocks)
+        ranks = blocks(self._tables.views["rank"], members, suspected)
+        return sum(int(np.count_nonzero(block & STATE == SUSPECT)) for _, block in ranks)
 
     def in_flux(self) -> Mask:
         """Return which members are subjects, whose views may differ."""
@@ -126,7 +126,7 @@ class ModelLists:
 
     def _scan(self, observers: Ints, slots: Ints, forbidden: Ints) -> Ints:
         counts = np.zeros(len(slots), np.int64)
-        for statuses in _blocks(self._tables.cells["status"], observers, slots):
+        for _, statuses in blocks(self._tables.cells["status"], observers, slots):
             counts += (forbidden >> statuses & 1).sum(0)
         return counts
 
@@ -142,8 +142,9 @@ class ModelLists:
         return status, listing
 
 
-def _blocks(values: Ints, observers: Ints, slots: Ints) -> Iterator[Ints]:
-    """Yield the values for these slots, for a few observers at a time."""
+def blocks(values: Ints, observers: Ints, slots: Ints) -> Iterator[tuple[Ints, Ints]]:
+    """Yield a few observers at a time, with their values for these slots."""
     step = max(BLOCK_CELLS // max(len(slots), 1), 1)
     for first in range(0, len(observers) if len(slots) else 0, step):
-        yield values[observers[first : first + step, None], slots]
+        rows = observers[first : first + step]
+        yield rows, values[rows[:, None], slots]

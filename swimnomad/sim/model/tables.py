@@ -86,6 +86,11 @@ class Tables:
         return self._arrays["views", None].reshape(self._settings.capacity, self._state.slots)
 
     @property
+    def intents(self) -> Records:
+        """The latest intents, by observer and slot."""
+        return self._arrays["intents", None].reshape(self._settings.capacity, self._state.slots)
+
+    @property
     def held(self) -> Ints:
         """The values of the updates, by member and key."""
         held: Ints = self["held"].reshape(self._settings.capacity, self._state.key_space)
@@ -94,6 +99,10 @@ class Tables:
     def entries(self, kind: int) -> Records:
         """Return the queued messages of one type, by member and place."""
         return self._arrays["entries", kind].reshape(self._settings.capacity, -1)
+
+    def heap(self, which: int) -> Records:
+        """Return one of the heaps, including its spare space."""
+        return self._arrays["heaps", which]
 
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""

@@ -8,15 +8,13 @@ fault, once the timers have forgotten the last change. Timers with a fixed perio
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
-from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
 from swimnomad.nomad.duties.node import LEADERS_TIMERS
-from swimnomad.nomad.state.records import DOWN
 from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
-from swimnomad.protocol.raft.config import heartbeat_gap
 from swimnomad.sim.host import Host
 from swimnomad.sim.loss_risk import LossRisk
+from swimnomad.sim.rest import Calm, Part
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.region import Servers
 from swimnomad.sim.servers.server import SimServer
@@ -27,10 +25,16 @@ RENEWALS = 10
 
 
 class IdleServers:
-    """Decides when the servers and `clients` of a world can be frozen, and freezes them."""
+    """Decides when the servers and `clients` of a world can be frozen, and freezes them.
 
-    def __init__(self, world: World, servers: Servers, clients: Mapping[str, Host]) -> None:
+    `parts` report whether they are at rest.
+    """
+
+    def __init__(
+        self, world: World, servers: Servers, clients: Mapping[str, Host], parts: Sequence[Part]
+    ) -> None:
         self._world, self._servers, self._clients = world, servers.running, clients
+        self._parts = parts
         self._state: object = None
         self._changed_at = 0.0
         self.frozen: list[ProcessLoop] = []
@@ -52,25 +56,17 @@ class IdleServers:
         if state != self._state or any(host.has_fault for host in hosts if host.is_running):
             self._state, self._changed_at = state, self._world.now
 
-    def idle_until(self, delay: float) -> float:
-        """Return the time until which nothing changes, if no packet takes longer than `delay`."""
-        leaders = {one.address: one for one in self._servers.values() if one.is_ready}
-        for server in self._servers.values():
-            leader, config = server.leader and leaders.get(server.leader), server.node.config
-            silence = 2 * delay + heartbeat_gap(config.heartbeat_timeout)
-            if (
-                not leader
-                or server.applied_index != leader.node.log.last_index
-                or silence >= config.leader_lease
-                or self._world.now < self._changed_at + self._settling_time(server)
-            ):
-                return 0.0
-        running = {name for name, host in self._clients.items() if host.is_running}
-        nodes = [node for leader in leaders.values() for node in leader.state.nodes()]
-        if running != {node.name for node in nodes if node.status != DOWN}:
+    def idle_until(self) -> float:
+        """Return the time until which nothing changes."""
+        servers, parts = self._servers.values(), self._parts
+        settling_time = max(map(self._settling_time, servers), default=0.0)
+        is_settling = self._world.now < self._changed_at + settling_time
+        # A server without a leader keeps starting elections, which may raise its term.
+        if is_settling or not all(server.leader for server in servers):
             return 0.0
-        down = (node.status_updated_at for node in nodes if node.status == DOWN)
-        return min(down, default=math.inf) + NODE_THRESHOLD - self._world.epoch
+        if any(part.disturbance() for part in parts):
+            return 0.0
+        return min((one.due for part in parts for one in part.unrest(Calm())), default=math.inf)
 
     def disturbance_rate(self, risk: LossRisk) -> float:
         """Return the elections and missed client heartbeats per second that loss causes."""
@@ -86,7 +82,7 @@ class IdleServers:
         return rate
 
     def _settling_time(self, server: SimServer) -> float:
-        ttl = server.heartbeats.shortest_ttl(len(self._clients)) if self._clients else 0.0
+        ttl = server.settings.heartbeats.shortest_ttl(len(self._clients)) if self._clients else 0.0
         timers = RENEWALS * max(server.node.config.heartbeat_timeout, ttl)
         return max(timers, SWEEP_INTERVAL + AUTOPILOT_INTERVAL)  # Each duty has had its turn.
 

@@ -7,7 +7,7 @@ import pytest
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.results.result import detection_of
-from swimnomad.scenario.spec.bounds import convergence_bound, push_pull_scale
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.targets import resolve
 from swimnomad.scenario.spec.units import parse_duration, parse_share
 from tests.scenario.feed import Feed, Rule
@@ -127,20 +127,21 @@ def test_percentiles_use_nearest_rank() -> None:
 
 
 def test_convergence_bound_is_the_sum_of_its_terms() -> None:
-    bound = convergence_bound(5, "local")
+    bound = ScenarioCluster(profile="local").bound(5)
     assert bound.probing == 4.0
     assert bound.suspicion_max == 18.0  # 6 * 3 * max(1, log10 5) * 1 s
     assert bound.spread == pytest.approx(0.5)  # ceil(log_4 5 + ln 5 / 3 + 3) = 5 rounds of 0.1 s
     assert bound.push_pull == 15.0
     assert bound.push_pull_delay == 15.0
     assert bound.total == pytest.approx(4 + 18 + 0.5 + 15 + 15 + 30)
-    assert convergence_bound(100, "lan").suspicion_max == pytest.approx(48.0)
-    assert convergence_bound(5, "local", 0.5).suspicion_max == 9.0
-    assert convergence_bound(1, "nomad").spread == pytest.approx(0.5 * 3)
+    assert ScenarioCluster(profile="lan").bound(100).suspicion_max == pytest.approx(48.0)
+    assert ScenarioCluster(profile="local", scale=0.5).bound(5).suspicion_max == 9.0
+    assert ScenarioCluster(profile="nomad").bound(1).spread == pytest.approx(0.5 * 3)
 
 
 def test_push_pull_interval_scales_with_cluster_size() -> None:
-    assert [push_pull_scale(n) for n in (1, 32, 33, 64, 65, 128, 1000)] == [1, 1, 2, 2, 3, 3, 6]
+    bounds = map(ScenarioCluster(profile="lan").bound, (1, 32, 33, 64, 65, 128, 1000))
+    assert [bound.push_pull for bound in bounds] == [30, 30, 60, 60, 90, 90, 180]
 
 
 @pytest.mark.parametrize(
@@ -179,7 +180,7 @@ def test_targets_are_names_globs_or_random_counts() -> None:
 
 
 def test_durations_must_be_finite() -> None:
-    assert math.isfinite(convergence_bound(10_000, "wan").total)
+    assert math.isfinite(ScenarioCluster(profile="wan").bound(10_000).total)
 
 
 def test_check_may_refer_to_a_node_started_later(feed) -> None:

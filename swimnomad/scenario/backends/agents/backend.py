@@ -33,6 +33,7 @@ from swimnomad.scenario.backends.agents.token_calls import (
 )
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
+from swimnomad.scenario.backends.shared.quiet_period import observed_parts
 from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
 from swimnomad.scenario.facts.stream import EventStream
@@ -101,6 +102,7 @@ class AgentsBackend(Backend):
         await self._start_watch(cluster)
 
     async def _start_watch(self, cluster: ScenarioCluster) -> None:
+        self.parts = list(observed_parts(self, self._facts, cluster))
         await self._watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:

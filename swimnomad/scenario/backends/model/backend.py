@@ -38,6 +38,8 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.rest import ModelGossip
+from swimnomad.sim.rest import Part
 
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.model.updates import ModelUpdates
@@ -85,9 +87,16 @@ class ModelBackend(Backend):
         stream.listen(NodeAdded, self._on_added)
         self._seed, self._event_ids = seed, random.Random(seed)
         self._updates: ModelUpdates | None = None
+        self.parts: list[Part] = [ModelGossip(cluster, nodes.numbers_of)]
         if has_application:
             from swimnomad.scenario.backends.model.updates import ModelUpdates
+            from swimnomad.scenario.backends.shared import load_rest
 
+            self.parts.append(load_rest.UpdatesPart(stream.facts, spec))
+            if spec.rejoin_interval:
+                self.parts.append(load_rest.RejoinsPart(stream.facts, spec))
+            if spec.has_ring:
+                self.parts.append(load_rest.RingPart(stream, spec))
             sample = self._observer.queues.sample
             self._updates = ModelUpdates(self, cluster, spec, nodes, stream, sample)
 

@@ -62,7 +62,7 @@ class ModelObserver:
         self._cluster.flush()
         if self._is_outdated:
             self._start_batch(_NO_CHANGES)
-            self._stream.note(BatchEnded(self._cluster.now, 0.0))
+            self._stream.note(BatchEnded(self._cluster.now))
 
     def _on_life(self, _: LifeChanged) -> None:
         self._is_outdated = True
@@ -93,9 +93,7 @@ class ModelObserver:
         for event in sorted(self._events(by_kind), key=attrgetter("time")):
             # A report has no chart of each node's health, so the sinks get none.
             (self._stream.note if type(event) is HealthScoreChanged else self._stream.emit)(event)
-        about_lists = by_kind.keys() & (layout.STATUS_CHANGED, layout.ACCUSED, layout.REFUTED)
-        changed_at = max((float(by_kind[kind]["time"][-1]) for kind in about_lists), default=0.0)
-        self._stream.note(BatchEnded(self._cluster.now, changed_at))
+        self._stream.note(BatchEnded(self._cluster.now))
 
     def _on_changes(self, changes: StatusChanges) -> None:
         lives = self._nodes.lives[changes.subjects]

@@ -68,9 +68,6 @@ class ArrayTables:
         failed = subjects[lists.count_other(where(nodes.running), subjects, allowed) > 0]
         return [nodes.names[number] for number in failed.tolist()]
 
-    def has_suspicions(self, nodes: NodeSet) -> bool:
-        return self._lists.has_suspicions(self._nodes.numbers_of(nodes))
-
     def watch(self, rule: ListRule, now: float) -> RuleWatch:
         return RuleWatch(self._lists, self._nodes, rule, now)
 

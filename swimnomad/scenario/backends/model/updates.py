@@ -161,9 +161,9 @@ class ModelUpdates:
         # Timestamps are rounded down to whole seconds. An action can run just before it is due.
         due = now + EPSILON
         healthy_from = application.first_value_from(math.floor(due - ring.heartbeat_timeout) + 1)
-        fresh_from = application.first_value_from(math.ceil(now - ring.fresh_for))
         is_unhealthy = is_listed & (held < healthy_from)
-        is_ageing = bool((is_listed & ~is_unhealthy & (held < fresh_from)).any())
+        healthy = held[is_listed & ~is_unhealthy]
+        oldest = math.floor(application.time_of(int(healthy.min()))) if len(healthy) else now
         copies: dict[bytes, list[int]] = defaultdict(list)
         for row, packed in enumerate(np.packbits(np.hstack((is_listed, is_unhealthy)), axis=1)):
             copies[packed.tobytes()].append(row)
@@ -175,7 +175,7 @@ class ModelUpdates:
             )
             for rows in copies.values()
         ]
-        self._emit(RingSampled(now, ring, views, is_ageing))
+        self._emit(RingSampled(now, ring, views, now - oldest))
         self._backend.do_at(math.floor(due) + SAMPLE_INTERVAL, self._sample_ring)
 
     def _bits(self, members: Ints) -> int:

@@ -163,13 +163,13 @@ class RuleWatch(_Watch):
         super().__init__(lists, nodes, now)
 
     @property
-    def has_pairs(self) -> bool:
+    def pairs(self) -> int:
         nodes, count = self._nodes, np.count_nonzero
         observers = self._by & nodes.running
         subjects = self._of.copy()
         for life in where(self._by_life == ANY_STATUS):
             subjects &= nodes.lives != life
-        return bool(count(observers) * count(subjects) > count(observers & subjects))
+        return int(count(observers) * count(subjects) - count(observers & subjects))
 
     def wrong_entries(self) -> Iterator[WrongEntries]:
         for subjects, statuses in self._wrong_columns():

@@ -18,6 +18,7 @@ from swimnomad.base.names import Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.protocol.serf.bounds import bound_of
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
@@ -40,14 +41,15 @@ from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, List
 from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.capacity import guard_memory
-from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
+from swimnomad.sim.core_rest import CoreGossip
 from swimnomad.sim.host import Host
+from swimnomad.sim.rest import Part
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
@@ -130,6 +132,8 @@ class SimBackend(Backend):
         self._tcp_packets = TcpPackets(self.world.network)
         self._idle: IdleSkipper | None = None
         self._loads: list[IdleLoad] = []
+        self.parts: list[Part] = []
+        self._raft_parts: list[Part] = []
         self._updates: UpdateLog | None = None
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
@@ -181,6 +185,7 @@ class SimBackend(Backend):
             self.world.network.places.update(cluster.all_places)
         self._assign_sites(*cluster.all_places)
         self.world.network.has_zones = len(network.sites or cluster.zones or cluster.regions) > 1
+        self._add_parts(cluster)
         ring = self._start_loads(cluster)
         if cluster.definition.packets == "tcp" and not cluster.runs_commands:
             self.world.network.send_over_tcp = self._tcp_packets.send
@@ -211,16 +216,38 @@ class SimBackend(Backend):
             if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
                 await run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
 
+    def _add_parts(self, cluster: ScenarioCluster) -> None:
+        self._gossip = CoreGossip(self.cluster)
+        self.parts.append(self._gossip)
+        if servers := self.cluster.servers:
+            from swimnomad.sim.servers.rest import RaftPart
+
+            self._raft_parts.append(raft := RaftPart(self.world, servers))
+            if cluster.client_places:
+                from swimnomad.sim.nomad_clients import ClientsPart
+
+                self._raft_parts.append(ClientsPart(self.world, raft, self.client_hosts))
+            self.parts += self._raft_parts
+        if cluster.runs_own_code:
+            from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
+
+            if cluster.has_own_protocol:
+                self.parts.append(ObservedGossip(self, self._facts, cluster))
+            self.parts.append(OwnCode(self, self._facts, cluster))
+
     def _start_loads(self, cluster: ScenarioCluster) -> SimRing | None:
         """Start what the product's application sends by itself, and return its ring."""
         if (cluster.rejoin or cluster.definition.dskit) and not cluster.runs_own_code:
             from swimnomad.scenario.backends.sim.rejoins import Rejoins
 
-            self._loads.append(Rejoins(self.cluster, cluster, self.cores))
+            self._loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
+            self.parts.append(rejoins)
         if not cluster.has_ring:
             return None
+        from swimnomad.scenario.backends.shared.load_rest import RingPart
         from swimnomad.scenario.backends.sim.ring import SimRing
 
+        self.parts.append(RingPart(self._stream, cluster))
         self._loads.append(ring := SimRing(self.world, cluster, self.cores, self._stream))
         return ring
 
@@ -296,8 +323,10 @@ class SimBackend(Backend):
         if raft := self.cluster.servers:
             from swimnomad.sim.servers.idle import IdleServers
 
-            servers = IdleServers(self.world, raft, self.client_hosts)
-        self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned, self._loads)
+            servers = IdleServers(self.world, raft, self.client_hosts, self._raft_parts)
+        self._idle = IdleSkipper(
+            self.world, self._gossip, self._tcp_packets, servers, planned, self._loads
+        )
         return self._idle
 
     async def start_task(self, work: Work) -> None:
@@ -478,8 +507,10 @@ class SimBackend(Backend):
 
     def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
         if self._updates is None:
+            from swimnomad.scenario.backends.shared.load_rest import UpdatesPart
             from swimnomad.scenario.backends.sim.update_log import UpdateLog
 
+            self.parts.append(UpdatesPart(self._facts, self._spec))
             product = self._spec.definition
             self._updates = UpdateLog(self.cluster, product, self._stream, self._queues.sample)
         self._updates.send(name, place, size, key)

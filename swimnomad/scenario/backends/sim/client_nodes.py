@@ -76,7 +76,7 @@ class ClientNodes:
     def _random_first_ttl(self, node_id: str, ttl: float) -> float:
         """Shorten a client's first TTL, as if a random part of it had already passed."""
         if leader := self._leader():
-            shortest = leader.heartbeats.shortest_ttl(len(self._clients.lives))
+            shortest = leader.settings.heartbeats.shortest_ttl(len(self._clients.lives))
             rng = random.Random(f"{self._cluster.world.seed}/{node_id}/phase")
             ttl = max(time_to_renewal(shortest, rng), BEAT_INTERVAL_MIN)
             leader.heartbeats.expect(node_id, leader.loop.now + ttl)

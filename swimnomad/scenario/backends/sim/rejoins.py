@@ -8,21 +8,24 @@ Source: grafana/dskit, kv/memberlist/memberlist_client.go, running and joinMembe
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Iterator, Mapping
 from functools import partial
 
+from swimnomad.protocol.serf.bounds import MEAN_WAITS
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.inputs import Join
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
-from swimnomad.sim.idle import UNSETTLED
 from swimnomad.sim.idle_traffic import IdleLoad, Increment, state_bytes
+from swimnomad.sim.rest import LONG_WAIT, Calm, Part, Sign, Unrest
 
 
-class Rejoins(IdleLoad):
+class Rejoins(IdleLoad, Part):
     """The rejoins of all nodes of a cluster that has not booted any yet."""
 
     def __init__(self, cluster: SimCluster, spec: ScenarioCluster, cores: NodeCores) -> None:
@@ -75,13 +78,26 @@ class Rejoins(IdleLoad):
             and spec.label_of(other) == label
         ]
 
-    def obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
-        """Refuse a jump while a rejoin could still add a member to a list."""
-        for host in self._due.keys() & nodes.keys():
-            names = (self._cluster.specs[seed].member_name for seed in self._seeds(host.name))
-            if not all((one := nodes[host].swim.table.get(name)) and one.is_live for name in names):
-                return UNSETTLED
-        return ""
+    @property
+    def period(self) -> float:
+        return max(map(self._interval, self._rejoining()), default=0.0)
+
+    def _rejoining(self) -> list[Host]:
+        return [host for host in self._due if host.is_running and not host.is_paused]
+
+    def unrest(self, calm: Calm) -> Iterator[Unrest]:
+        """Report the nodes whose next rejoin can add a member to their list."""
+        if hosts := [host for host in self._rejoining() if self._lacks_seed(host, calm)]:
+            period, due = self.period, min(self._due[host] for host in hosts)
+            due = due if period > LONG_WAIT else -math.inf
+            yield Unrest("a rejoin", MEAN_WAITS * period, len(hosts), Sign.MISJUDGED, due)
+
+    def _lacks_seed(self, host: Host, calm: Calm) -> bool:
+        table, hosts = serf_node(host.core).swim.table, self._world.hosts
+        side = next((side for side in calm.sides or () if host.name in side), hosts)
+        seeds = (seed for seed in self._seeds(host.name) if seed in side)
+        names = (self._cluster.specs[one].member_name for one in seeds if not hosts[one].is_paused)
+        return not all((entry := table.get(name)) and entry.is_live for name in names)
 
     def freeze(self, nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
         """Yield the requests of each node's rejoins, and its answers to those of all nodes."""

@@ -100,7 +100,7 @@ class SimRing(IdleLoad):
         timeout, fresh_for = self._settings.heartbeat_timeout, self._settings.fresh_for
         running = self._nodes.with_life("running")
         observers: dict[tuple[int, int], int] = defaultdict(int)
-        is_ageing = False
+        oldest_age = 0.0
         for name in running:
             host = self._world.hosts.get(name)
             if host is None or not host.is_running or not (updates := serf_node(host.core).updates):
@@ -111,13 +111,13 @@ class SimRing(IdleLoad):
                     listed |= (bit := 1 << -1 - key)
                     if (age := now - update.version // 2) >= timeout:
                         unhealthy |= bit
-                    elif age > fresh_for:
-                        is_ageing = True
+                    elif age > oldest_age:
+                        oldest_age = age
             observers[listed, unhealthy] |= 1 << self._nodes.numbering.numbers[name]
         views = [RingView(nodes, *entries) for entries, nodes in observers.items()]
         stale = (view.listed & ~running.bits != view.unhealthy for view in views)
-        self._is_steady = not is_ageing and not any(stale)
-        self._emit(RingSampled(self._world.now, self._settings, views, is_ageing))
+        self._is_steady = oldest_age <= fresh_for and not any(stale)
+        self._emit(RingSampled(self._world.now, self._settings, views, oldest_age))
 
     # --- idle time --------------------------------------------------------------------------------
 

@@ -8,8 +8,7 @@ from typing import Any
 
 from swimnomad.base.names import Address
 from swimnomad.nomad.api.operators import AutopilotConfig
-from swimnomad.nomad.timings import HeartbeatSettings
-from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
+from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS, heartbeat_settings
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
@@ -41,12 +40,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
         limits,
         cluster.definition.transfers(cluster.version),
         is_upstream,
-        HeartbeatSettings(
-            ttl_min=values["min_heartbeat_ttl"],
-            grace=values["heartbeat_grace"],
-            per_second_max=values["max_heartbeats_per_second"],
-            failover_ttl=values["failover_heartbeat_ttl"],
-        ),
+        heartbeat_settings(values),
         cluster.definition.follows_addresses,
         values["graceful_timeout"],
         values["migrate_raft_ids"],

@@ -20,6 +20,7 @@ from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.sim.rest import Part
 
 if TYPE_CHECKING:
     from swimnomad.scenario.steps.base.links import LinkRule
@@ -61,6 +62,8 @@ class Backend(Protocol):
     """
 
     name: str
+    parts: Sequence[Part]
+    """The parts of the cluster that can be asked whether they are at rest, once it is open."""
 
     @property
     def now(self) -> float:

@@ -9,6 +9,7 @@ from typing import ClassVar, Literal, Self
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.events import Unobserved
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.topic import Aspect, Change
@@ -66,6 +67,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether the check passes until a fault is detected, and again after recovery."""
     IS_FINAL: ClassVar[bool] = False
     """Whether no later effect of a fault can undo a pass."""
+    IS_AVERAGE: ClassVar[bool] = False
+    """Whether its result depends on the length of the run, even in a cluster at rest."""
+    NEEDS_NODES: ClassVar[bool] = True
+    """Whether a check that expects a healthy state fails while no node is running."""
     NEEDS_TRAFFIC: ClassVar[bool] = False
     """Whether its answer depends on how much else the nodes have to send."""
     EXPECTED: ClassVar[str] = ""
@@ -102,13 +107,21 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """Return the check with `within` as an argument, if that does not count from a step."""
         return None
 
-    def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
-        """Return the seconds within which the check must pass again, with `count` nodes."""
-        return cluster.bound(count).total
+    def time_needed(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
+        """Return the seconds within which the check must pass again after a fault."""
+        return bound.total
 
     def may_need_time(self) -> bool:
         """Return whether a running check that fails could pass if the run were longer."""
-        return True
+        return self.KIND != "count"
+
+    def is_final(self, *, has_passed: bool) -> bool:
+        """Return whether a running check would have the same result after a longer run."""
+        return self.IS_FINAL if has_passed else not self.may_need_time()
+
+    def sees_removals(self, *, has_passed: bool) -> bool:
+        """Return whether the result can change when failed and left members are reaped."""
+        return self.KIND in ("state", "story") and "views" in self.READS
 
     def without_data(self) -> str:
         """Describe a running check that has never had anything to evaluate."""
@@ -125,9 +138,9 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """Return for how many more seconds a run without `duration` must last for this check."""
         return 0.0
 
-    def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
-        """Return the seconds that a fault may take to affect this check, with `count` nodes."""
-        return cluster.bound(count).detection
+    def reaction_time(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
+        """Return the seconds that a fault may take to affect this check."""
+        return bound.detection
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the time from which events count for a step that starts waiting now."""

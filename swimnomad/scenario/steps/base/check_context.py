@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import islice
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
+from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.facts.sides import most_undetected
 from swimnomad.scenario.facts.tables import ListWatch
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.targets import Names, OfStep, of_step
@@ -22,9 +26,10 @@ class Judgement(Value, frozen=True):
     """The result of evaluating a check once.
 
     Attributes:
+        examined: The number of nodes, entries or operations on which the result is based. A check
+            that has never examined any is unknown.
         since: When it started to pass, if that is known exactly.
         broken: When it first failed since it started, for `always`.
-        looked: Whether there was anything to check. A check that never had anything is unknown.
         breach: What happened at `broken`, if that is known.
         still_fails: A quick test that one cause of the failure remains, given the same nodes. It
             spares a large cluster a whole evaluation after each change.
@@ -34,9 +39,9 @@ class Judgement(Value, frozen=True):
     """
 
     holds: bool
+    examined: int
     since: float | None = None
     broken: float | None = None
-    looked: bool = True
     breach: str = ""
     still_fails: Callable[[], bool] | None = None
     shows_lost_data: bool = False
@@ -70,6 +75,27 @@ class Scene(Value, frozen=True):
     """The `DETECTED_NODES` of the step that the check is tied to."""
     place: str = ""
     """The position of that step in the scenario file."""
+
+    def count_observers(self) -> int:
+        """Return the number of nodes that are running, or have run for a time since the start."""
+        nodes = self.facts.nodes
+        if self.backend.now <= self.start:
+            return 0
+        if (running := len(nodes.with_life("running"))) > 1:
+            return running
+        stops = self.facts.faults.of_process.items()
+        return running + sum(
+            name in nodes.lives and stop.start > self.start for name, stop in stops
+        )
+
+
+def current_bound(cluster: ScenarioCluster, facts: Facts) -> ConvergenceBound:
+    """Return the convergence bound, with time to probe the members that have just gone silent."""
+    bound = cluster.bound(facts.nodes.count)
+    observers, silent = most_undetected(facts)
+    if silent <= 1:
+        return bound
+    return replace(bound, probing=cluster.bound(observers + silent, silent).probing)
 
 
 def some(items: Collection[str], between: str = ", ", total: int = 0) -> str:

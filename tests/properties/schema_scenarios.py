@@ -8,69 +8,27 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+from itertools import islice
 
 import swimnomad
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.schema import scenario_schema
+from swimnomad.scenario.steps import STEPS
+from tests.properties.schema_values import SCHEMA, Sampler, subkeys
 
-SCHEMA = scenario_schema()
-ATTEMPTS = 8
-# The schema allows values that would simulate for hours, or that name no node.
-DURATIONS = ["200ms", "1s", "3s", "8s", "20s"]
-VALUES = {
-    "duration": DURATIONS,
-    "period": ["1h", "2d"],
-    "signed": ["-2s", "3s"],
-    "share": ["1%", "10%", "50%", "100%"],
-    "bytes": ["64kB", "1MB"],
-    "integer": [1, 2, 3, 4],
-    "number": [0.5, 1, 2],
-    "string": ["node-1", "node-2", "node-3", "node-4", "random", "leader", "*", "a", "b", "of a"],
-    "boolean": [True, True, False],
-    "null": [None],
-}
-VALUES_BY_KEY = {"nodes": [1, 2, 3, 3, 3, 4, 5, 5], "mtu": [600, 1400], "id": ["a", "b"]}
-VALUES_BY_KEY |= {"app": [f"{__name__}:chatty_app"], "app-loop": ["asyncio"]}
-
-
-def sample(schema, rng, key=""):
-    """Return a small value that matches a schema."""
-    if key in VALUES_BY_KEY:
-        return rng.choice(VALUES_BY_KEY[key])
-    if name := schema.get("$ref", "").rpartition("/")[2]:
-        return rng.choice(VALUES[name]) if name in VALUES else sample(SCHEMA["$defs"][name], rng)
-    if "enum" in schema or "const" in schema:
-        return rng.choice(schema.get("enum") or [schema["const"]])
-    kind = schema.get("type")
-    if kind is None:
-        return sample(rng.choice(schema.get("anyOf") or schema["oneOf"]), rng)
-    if kind == "array":
-        items = schema.get("prefixItems") or [schema["items"]] * rng.randint(1, 2)
-        return [sample(one, rng) for one in items]
-    if kind == "object":
-        return sample_mapping(schema, rng)
-    return rng.choice(VALUES[kind if isinstance(kind, str) else kind[0]])
-
-
-def sample_mapping(schema, rng):
-    if "properties" not in schema:
-        return {name: sample(schema["additionalProperties"], rng) for name in "ab"}
-    properties = schema["properties"]
-    words = [one["required"][0] for one in schema.get("oneOf", ())]
-    keys = [*schema.get("required", ()), *rng.sample(words, min(len(words), 1))]
-    optional = [one for one in properties if one not in (*keys, *words)]
-    count = rng.randint(schema.get("minProperties", 0) > 0, schema.get("maxProperties", 2))
-    keys += rng.sample(optional, min(count, len(optional)))
-    return {key: sample(properties[key], rng, key) for key in keys}
-
-
-def is_accepted(document):
-    try:
-        load_text(json.dumps(document))
-    except ConfigError:
-        return False
-    return True
+ATTEMPTS = 4
+"""The number of values that are tried for a key, a step or a check."""
+UNUSUAL = 0.06
+"""The probability that a quantity comes from its whole range, and not from a cheap part of it."""
+LARGE = 0.06
+"""The fraction of scenarios that have about 30 nodes."""
+TOP = subkeys(SCHEMA, "")
+CLUSTER, NETWORK = (subkeys(TOP[name][0]["anyOf"][0], name) for name in ("cluster", "network"))
+SETTINGS = subkeys(SCHEMA["$defs"]["settings"], "settings")
+STEP, CHECK = (SCHEMA["$defs"][name]["anyOf"][0] for name in ("step", "expectation"))
+FREQUENT_KEYS = {"product": 0.7, "app": 0.15, "raft": 0.25, "zones": 0.2, "start": 0.8}
+"""The keys of `cluster` on which many other features depend, and the probability of trying each."""
 
 
 async def chatty_app(name):
@@ -80,33 +38,111 @@ async def chatty_app(name):
             await member.broadcast(member.owners(name)[0].name)
 
 
-def random_scenario(seed):
-    """Return the contents of a scenario file that the simulator accepts."""
-    rng, top = random.Random(seed), SCHEMA["properties"]
-    document = {"cluster": {}, "network": {}, "steps": [], "expect": []}
+class Draft:
+    """The contents of a scenario file, which a backend accepts after every change."""
 
-    def extend(section, make):
+    def __init__(self, document, on, sampler):
+        self.document, self.on, self.sampler = document, on, sampler
+
+    def is_valid(self, **sections):
+        """Return whether the loader accepts the file with these top-level keys replaced."""
+        document = self.document | sections
+        try:
+            load_text(json.dumps(document), self.on)
+        except ConfigError:
+            return False
+        except Exception as error:
+            error.add_note(f"while loading {json.dumps(document)}")
+            raise
+        return True
+
+    def accept(self, **sections):
+        """Replace top-level keys if the result is valid, and return whether it is."""
+        if is_valid := self.is_valid(**sections):
+            self.document = self.document | sections
+        return is_valid
+
+    def attempt(self, make_sections):
+        """Accept the first valid result of a function, and return whether there was one."""
+        return any(self.accept(**make_sections()) for _ in range(ATTEMPTS))
+
+    def add_key(self, section, key):
+        declared = {"cluster": CLUSTER, "network": NETWORK}[section][key]
+        old = self.document[section]
+        return self.attempt(lambda: {section: old | {key: self.sampler.value(*declared)}})
+
+    def add_setting(self, name):
+        cluster = self.document["cluster"]
+
+        def changed():
+            overrides = cluster.get("overrides", {}) | {name: self.sampler.value(*SETTINGS[name])}
+            return {"cluster": cluster | {"overrides": overrides}}
+
+        return self.attempt(changed)
+
+    def add_step(self, word, **keys):
+        """Append a step with random arguments. `keys` appear next to its name."""
+        steps = self.document["steps"]
+
+        def changed():
+            step = self.sampler.mapping(STEP, "step", word)
+            if "at" in keys:
+                step = {word: step[word]}
+            return {"steps": [*steps, step | keys]}
+
+        return self.attempt(changed)
+
+    def add_checks(self, candidates):
+        """Add the first valid check of each iterable.
+
+        Each is validated alone, since loading the others again would take most of a search's time.
+        """
+        valid = []
+        for checks in candidates:
+            valid += islice((check for check in checks if self.is_valid(expect=[check])), 1)
+        while valid and not self.accept(expect=valid):
+            valid.pop()
+
+    def random_checks(self, word, *, is_timed):
+        """Yield checks with random arguments. Only a timed one can have `at` or `within`."""
         for _ in range(ATTEMPTS):
-            part = make()
-            if section is not None:
-                old = document[section]
-                part = {section: [*old, part] if isinstance(old, list) else {**old, **part}}
-            if is_accepted(document | part):
-                document.update(part)
+            check = self.sampler.mapping(CHECK, "expectation", word)
+            if is_timed:
+                yield check | self.sampler.mapping(CHECK, "expectation", word)
+            else:
+                yield {key: check[key] for key in check if key not in ("at", "within")}
+
+    def add_some(self, add, names, count):
+        """Call `add` with random names, until `count` are accepted or most were refused."""
+        for name in self.sampler.rng.sample(list(names), min(len(names), ATTEMPTS * count)):
+            if count <= 0:
                 return
+            count -= add(name)
 
-    def add_keys(section, properties, keys):
-        for key in keys:
-            extend(section, lambda key=key: {key: sample(properties[key], rng, key)})
 
-    cluster, network = (top[name]["anyOf"][0]["properties"] for name in ("cluster", "network"))
-    # Most features depend on the product or on Raft, so these appear more often than other keys.
-    common = [key for key in ("product", "raft") if rng.random() < 0.6] or ["app"]
-    add_keys("cluster", cluster, [*common, *rng.sample(list(cluster), 3), "nodes"])
-    add_keys("network", network, rng.sample(list(network), rng.choice([0, 0, 1, 2])))
-    for _ in range(rng.randint(1, 4)):
-        extend("steps", lambda: sample(SCHEMA["$defs"]["step"]["anyOf"][0], rng))
-    for _ in range(rng.randint(0, 2)):
-        extend("expect", lambda: sample(SCHEMA["$defs"]["expectation"], rng))
-    add_keys(None, top, [key for key in top if key not in document and rng.random() < 0.3])
-    return document
+def random_draft(seed, on="sim", *, is_cheap=False):
+    """Return a random scenario. A cheap one has few nodes, and only usual quantities."""
+    rng = random.Random(seed)
+    is_large = rng.random() < LARGE and not is_cheap
+    nodes = rng.randint(24, 34) if is_large else rng.choice([1, 2, 3, 3, 3, 4, 4, 4, 5, 5, 7])
+    sampler = Sampler(rng, nodes, 0 if is_cheap else UNUSUAL)
+    draft = Draft({"cluster": {}, "network": {}, "steps": [], "expect": []}, on, sampler)
+
+    frequent = [key for key, probability in FREQUENT_KEYS.items() if rng.random() < probability]
+    for key in (*frequent, "nodes", *rng.sample(list(CLUSTER), 3)):
+        draft.add_key("cluster", key)
+    draft.add_some(draft.add_setting, SETTINGS, rng.choice([0, 1, 2, 3, 5]))
+    draft.add_some(lambda key: draft.add_key("network", key), NETWORK, rng.choice([0, 0, 0, 1, 2]))
+    for key in TOP:
+        if key not in draft.document and rng.random() < 0.15:
+            draft.attempt(lambda key=key: {key: sampler.value(*TOP[key])})
+
+    for _ in range(rng.choice([0, 1, 1, 1, 2, 2, 3, 4])):
+        # Most checks are about the faults that peers should detect, so these appear more often.
+        detectable = [word for word, step in STEPS.items() if step.DETECTED_NODES]
+        draft.add_some(draft.add_step, detectable if rng.random() < 0.3 else STEPS, 1)
+    # A timed check keeps the run going, which would hide that it ends too early without one.
+    is_timed = rng.random() < 0.5
+    words = rng.sample(list(CHECKS), rng.randint(10, 20))
+    draft.add_checks(draft.random_checks(word, is_timed=is_timed) for word in words)
+    return draft

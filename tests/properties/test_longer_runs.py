@@ -1,195 +1,81 @@
-"""A check that passes still passes if the same run lasts three minutes longer.
+"""Searches random scenarios for verdicts that contradict `verdict_properties.py`.
 
-This needs no rule of the manual. Only random faults that never end are exempt, and a pass must then
-say for how long they were observed.
+    python -m tests.properties.test_longer_runs 5000 2000
+    python -m tests.properties.test_longer_runs --on model 5000 300
 
-For a long search: `python -m tests.properties.test_longer_runs FIRST_SEED COUNT`.
+A seed determines both the scenario and its runs.
 """
 
-import json
-import math
-import random
+import argparse
 import sys
+import time
+import traceback
 from collections import Counter
+from pathlib import Path
 
 import pytest
+import yaml
 
-from swimnomad.errors import ConfigError
+from swimnomad.errors import OperationError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from tests.cpu_budget import OverBudget
+from tests.properties.schema_scenarios import random_draft
+from tests.properties.verdict_properties import (
+    NOT_AVAILABILITY,
+    REPAIRABLE,
+    Finding,
+    Trial,
+    properties_for,
+)
 
-LONGER = 180
-CLUSTERS = [
-    {},
-    {"profile": "lan"},
-    {"product": "serf"},
-    {"product": "consul"},
-    {"product": "memberlist"},
-    {"product": "loki"},
-    {"overrides": {"reconnect_timeout": "40s", "tombstone_timeout": "1m"}},
-    {"raft": True},
-    {"raft": True, "cleanup": True, "raft-protocol": 3, "profile": "lan"},
-    {"product": "consul", "servers": 3},
-    {"product": "nomad", "raft": True},
-    {"product": "nomad", "raft": True, "clients": 2},
-]
-RANDOM_FAULTS = ("loss", "corrupt", "latency", "starve", "block")
-"""A block, like a partial partition, is random because nodes pick their relays at random."""
-STATUSES = ["alive", "failed", "left", "none"]
+CPU_SECONDS = 2.0
+"""The default CPU budget of each run. A scenario has up to four runs."""
 
 
-def random_fault(rng, nodes):
-    """Return a fault that can have `for`."""
-    node, other = rng.sample(nodes, 2)
-    direction, transport = rng.choice(["in", "out", "both"]), rng.choice(["udp", "tcp", "both"])
-    choices = [
-        *[{"kill": {"target": node}}] * 3,
-        *[{"pause": {"target": node}}] * 2,
-        *[{"partition": {"side": node}}] * 2,
-        {"partition": {"side": [node, other]}},
-        {"partition": {"side": node, "one-way": True}},
-        {"partition": {"side": node, "against": other}},
-        {"block": {"target": node, "direction": direction, "transport": transport}},
-        {"loss": {"rate": rng.choice([0.05, 0.5, 0.9]), "transport": "both"}},
-        {"corrupt": {"rate": 0.3, "target": node}},
-        {"latency": {"target": node, "delay": {"uniform": ["0s", "2s"]}}},
-        {"starve": {"target": node, "delay": {"uniform": ["0s", "3s"]}}},
-        {"stall": {"target": node, "for": "4s", "packets": rng.choice(["lost", "late"])}},
-    ]
-    fault = rng.choice(choices)
-    if rng.random() < 0.6:
-        next(iter(fault.values()))["for"] = rng.choice(["300ms", "2s", "5s", "9s", "20s", "45s"])
-    return fault
+def warm_up(on):
+    """Import the backend and compile the model, which must not count against a budget."""
+    scenario = load_text("cluster: {nodes: 2}", on)
+    run_scenario(scenario, 1, RunOptions(on=on, has_journal=False))
 
 
-def random_action(rng, nodes, number):
-    node, other = rng.sample(nodes, 2)
-    restart = {"data": rng.choice(["same", "empty"]), "address": rng.choice(["same", "new"])}
-    choices = [
-        {"leave": node},
-        {"restart": {"target": node, "join": rng.random() < 0.8, **restart}},
-        {"replace": {"target": node, "how": rng.choice(["leave", "kill"])}},
-        {"start": {"target": f"extra-{number}", "join": rng.random() < 0.8}},
-        {rng.choice(["force-leave", "prune"]): {"target": node, "by": other}},
-        {"event": {"name": "news", "target": node}},
-        {"broadcast": {"rate": 2, "for": "5s"}},
-        {"query": {"name": "poll", "target": node}},
-        {"write": {"rate": 2, "for": "5s"}},
-        {"pause": {"target": node, "for": "3s", "every": "8s", "times": 2}},
-        {"skew": {"target": node, "jump": rng.choice(["20s", "-6s"])}},
-        {"disk": {"target": node, "frozen": True, "for": "6s"}},
-        {"conflict": {"target": node, "for": "5s"}},
-        {"announce": {"target": node, "count": 1}},
-        {
-            "churn": {
-                "every": "5s",
-                "down": "4s",
-                "for": "15s",
-                "how": rng.choice(["kill", "pause"]),
-            }
-        },
-        {"rolling": {"target": [node, other], "steps": [{"restart": "each"}], "wait": "6s"}},
-        {"heal": {}},
-    ]
-    return rng.choice(choices)
-
-
-def all_checks(rng, nodes):
-    """Return a check of each kind, without its timing."""
-    node, other = rng.sample(nodes, 2)
-    seen_by = rng.choice([{}, {"seen-by": other}])
-    story = ["alive", *rng.choice([["failed"], ["left"], ["failed", "alive"]])]
-    return {
-        "converged": {},
-        "agree": {},
-        "status": {"of": node, "as": rng.choice(STATUSES), **seen_by},
-        "transitions": {"of": node, "as": story, **seen_by},
-        "detected": {},
-        "flaps": rng.choice([0, 0, 2]),
-        "false-positives": rng.choice([0, 0, 3]),
-        "clients-down": 0,
-        "dissemination": {"of": node, "as": rng.choice(STATUSES[:3]), "max": "10s"},
-        "event-delivered": "news",
-        "query-answered": "poll",
-        "queues": {"broadcasts": rng.choice([2, 5])},
-        "delivered": rng.choice([0.5, 1]),
-        "stable-queues": {},
-        "unhealthy-entries": 0,
-        "ring-quorum": {},
-        "leaves-taken-for-crashes": rng.choice([0, 0.3]),
-        "load": {"messages-per-second": rng.choice([1, 40])},
-        "no-errors": {},
-        "health-score": rng.choice([0, 2]),
-        "invariants": {},
-        "leader": rng.choice([{}, {}, {"none": True}]) | seen_by,
-        "leader-changes": rng.choice([0, 1]),
-        "peers": {},
-        "linearizable": {},
-        "no-lost-writes": {},
-    }
-
-
-def is_valid(document):
+def search(draft, seed, cpu_seconds, counts):
+    """Yield the findings of one scenario, and count what could not be examined."""
     try:
-        load_text(json.dumps(document))
-    except ConfigError:
-        return False
-    return True
+        trial = Trial(draft, seed, cpu_seconds)
+    except OverBudget:
+        counts["over budget"] += 1
+        return
+    except OperationError as error:
+        if "was not ready" not in str(error):
+            raise
+        counts["refused, because the cluster was not ready"] += 1
+        return
+    counts["accepted"] += 1
+    counts.update(f"checks {check.outcome}" for check in trial.checks)
+    for check_property in properties_for(seed):
+        try:
+            yield from check_property(trial)
+        except OverBudget:
+            counts[f"over budget only in {check_property.__name__}"] += 1
 
 
-def random_scenario(rng):
-    nodes = [f"node-{number + 1}" for number in range(rng.choice([3, 4, 5, 7]))]
-    cluster = {"nodes": len(nodes), "start": "ready", **rng.choice(CLUSTERS)}
-    document = {"cluster": cluster, "steps": [], "expect": []}
-    if rng.random() < 0.3:
-        document["duration"] = rng.choice(["5s", "20s", "40s", "70s"])
-    for number in range(rng.randint(1, 4)):
-        step = random_fault(rng, nodes) if rng.random() < 0.6 else random_action(rng, nodes, number)
-        step |= {"after": rng.choice(["200ms", "1s", "4s", "15s"])}
-        if step.keys() & {"rolling", "leave"} and "duration" not in document:
-            step["background"] = rng.random() < 0.5
-        if is_valid(document | {"steps": [*document["steps"], step]}):
-            document["steps"].append(step)
-    for timings in ([{}], [{"always": True}, {"always": True}, {"within": "10s"}]):
-        for word, arguments in all_checks(rng, nodes).items():
-            check = {word: arguments, **rng.choice(timings)}
-            if is_valid(document | {"expect": [check]}):
-                document["expect"].append(check)
-    return document
+@pytest.mark.long
+@pytest.mark.seeds(4, step=15)
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_verdicts_of_random_scenarios_have_the_properties(on, seed):
+    warm_up(on)
+    counts = Counter()
+    for number in range(seed, seed + 15):
+        findings = list(search(random_draft(number, on), number, CPU_SECONDS, counts))
+        command = f"python -m tests.properties.test_longer_runs --on {on} {number} 1"
+        assert not findings, command
+    assert counts["accepted"] > counts["over budget"]
 
 
-def has_endless_random_fault(document):
-    steps = document["steps"]
-    faults = [step[word] for step in steps for word in RANDOM_FAULTS if word in step]
-    faults += [step["partition"] for step in steps if "against" in step.get("partition", ())]
-    return any("for" not in fault for fault in faults)
-
-
-def check_longer_run(seed, counts):
-    document = random_scenario(random.Random(seed))
-    result = run_scenario(load_text(json.dumps(document)), seed, NO_JOURNAL)
-    duration = f"{math.ceil(result.cluster_seconds) + LONGER}s"
-    longer = run_scenario(
-        load_text(json.dumps(document | {"duration": duration})), seed, NO_JOURNAL
-    )
-    count = len(document["expect"])  # Failed steps come first.
-    for check, later in zip(result.checks[-count:], longer.checks[-count:], strict=True):
-        counts[check.outcome] += 1
-        if check.passed and not later.passed:
-            is_exempt = has_endless_random_fault(document) and "observed for" in check.measured
-            assert is_exempt, (seed, document | {"expect": "…"}, check, later)
-            counts["exempt"] += 1
-
-
-def test_generator_has_every_check_that_needs_no_application():
-    assert all_checks(random.Random(1), ["a", "b"]).keys() == CHECKS.keys() - {"finished"}
-
-
-@pytest.mark.slow
-@pytest.mark.seeds(30)
-def test_pass_survives_a_longer_run(seed):
-    check_longer_run(seed, Counter())
+def test_exempt_checks_exist():
+    assert {*NOT_AVAILABILITY, *REPAIRABLE} <= CHECKS.keys()
 
 
 @pytest.mark.parametrize(
@@ -218,9 +104,63 @@ def test_late_failure_that_the_search_has_found_is_no_pass(cluster, steps, more,
     assert not run_scenario(load_text(text), seed, NO_JOURNAL).passed
 
 
+def save(document, path):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(yaml.safe_dump(document, default_flow_style=None, sort_keys=False, width=100))
+    return path
+
+
+def report(seed, options, counts):
+    """Search one scenario, print its findings with their files, and return their properties."""
+    findings, document = [], {}
+    try:
+        draft = random_draft(seed, options.on)
+        document = draft.document
+        for finding in search(draft, seed, options.cpu_seconds, counts):
+            findings.append(finding)  # noqa: PERF402 - a crash must keep the earlier findings
+    except Exception:
+        findings.append(Finding("crash", traceback.format_exc(limit=-3), document))
+    stem = f"{options.on}-{seed}"
+    if findings:
+        print(f"seed {seed}: {save(document, options.out / f'{stem}.yaml')}")
+    variants = []
+    for finding in findings:
+        if finding.variant not in variants:
+            variants.append(finding.variant)
+            path = options.out / f"{stem}-{len(variants)}-{finding.property}.yaml"
+            print(f"  {finding.property}: {save(finding.variant, path)}")
+        print(f"    {finding.text}", flush=True)
+    return {finding.property for finding in findings}
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.properties.test_longer_runs",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("first", type=int, help="First random seed.")
+    parser.add_argument("count", type=int, help="Number of scenarios.")
+    parser.add_argument("--on", choices=["sim", "model"], default="sim", help="Backend.")
+    parser.add_argument(
+        "--cpu-seconds", type=float, default=CPU_SECONDS, help="CPU budget of each run."
+    )
+    parser.add_argument(
+        "--out", type=Path, default=Path("build/verdicts"), help="Directory for the files."
+    )
+    options = parser.parse_args()
+    warm_up(options.on)
+    counts, found = Counter(), Counter()
+    for seed in range(options.first, options.first + options.count):
+        found.update(report(seed, options, counts))
+    print(f"{options.count} scenarios on {options.on} in {time.process_time():.0f} s of CPU time")
+    for name, count in sorted(counts.items()):
+        print(f"  {name}: {count}")
+    print("scenarios with findings")
+    for name in ("longer-run", "later-step", "outage", "duration", "crash"):
+        print(f"  {name}: {found[name]}")
+    return 1 if found else 0
+
+
 if __name__ == "__main__":
-    first, count = map(int, sys.argv[1:])
-    outcomes = Counter()
-    for seed in range(first, first + count):
-        check_longer_run(seed, outcomes)
-    print(dict(outcomes))
+    sys.exit(main())

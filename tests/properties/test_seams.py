@@ -23,7 +23,7 @@ from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scripting.arguments import StepSpec
 from swimnomad.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine
-from tests.properties.schema_scenarios import random_scenario
+from tests.properties.schema_scenarios import random_draft
 
 UNTIMED = {"wall_seconds": 0}
 
@@ -37,7 +37,7 @@ def swimnomad(capsys, monkeypatch, tmp_path):
 
 @pytest.mark.seeds(12)
 def test_commands_read_each_others_output(swimnomad, seed):
-    check_commands(swimnomad, random_scenario(seed))
+    check_commands(swimnomad, random_draft(seed, is_cheap=True).document)
 
 
 @pytest.mark.parametrize("network", [{"loss": "100%"}, {"latency": "20s"}])

@@ -13,11 +13,9 @@ from __future__ import annotations
 import argparse
 import math
 import secrets
-import signal
 import sys
 import traceback
 from collections import Counter
-from contextlib import contextmanager
 from functools import partial, reduce
 from pathlib import Path
 from statistics import fmean, variance
@@ -26,6 +24,7 @@ from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.engines import open_engine
+from tests.cpu_budget import OverBudget, cpu_budget
 from tests.sim.model.mixed_scenarios import SIZES, scenario_text
 
 ROUNDS = ((4, 1.5), (12, 2.5), (36, 4.0))
@@ -124,31 +123,15 @@ def _means(name, exact, modelled, margin, errors):
         yield f"{name}: sim {fmean(exact):.3g}, model {fmean(modelled):.3g}, error {error:.2g}"
 
 
-@contextmanager
-def cpu_limit(seconds):
-    """Raise `TimeoutError` in a block that uses more CPU time than this."""
-
-    def give_up(*_):
-        raise TimeoutError("the scenario does not end")
-
-    before = signal.signal(signal.SIGVTALRM, give_up)
-    signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-        signal.signal(signal.SIGVTALRM, before)
-
-
 def findings(action, sizes, number):
     """Return the differences of one scenario, or the traceback of its crash."""
     text = scenario_text(number, sizes)
     try:
-        with cpu_limit(CPU_SECONDS_MAX[action]):
+        with cpu_budget(CPU_SECONDS_MAX[action]):
             if action == "compare":
                 return differences(text)
             run_watched(text, 1).to_json()
-    except Exception:
+    except Exception, OverBudget:
         return traceback.format_exc(limit=-3).splitlines()
     return []
 

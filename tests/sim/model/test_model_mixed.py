@@ -7,7 +7,8 @@ from statistics import median
 import pytest
 from msgspec.structs import replace
 
-from tests.sim.model.differences import cpu_limit, differences, run_on, run_watched
+from tests.cpu_budget import cpu_budget
+from tests.sim.model.differences import differences, run_on, run_watched
 from tests.sim.model.mixed_scenarios import scenario_text
 
 SMALL = (4, 6, 9)
@@ -85,7 +86,7 @@ def test_clock_just_before_a_whole_second_does_not_repeat_the_sample_of_the_ring
           - {after: 3s, replace: {target: node-1, how: leave, overlap: 3s}, background: true}
         duration: 10s
     """
-    with cpu_limit(150):
+    with cpu_budget(150):
         assert run_on("model", text, 1).cluster_seconds >= 10
 
 

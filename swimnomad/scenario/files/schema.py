@@ -133,7 +133,7 @@ def _after() -> Json:
     return {
         "oneOf": [
             _ref("duration"),
-            {"enum": list(CONDITIONS)},
+            {"enum": [word for word in CONDITIONS if not _required(CHECKS[word])]},
             {**_mapping(condition), "minProperties": 1, "maxProperties": 1},
         ]
     }

@@ -1,6 +1,8 @@
 """Random scenario files, generated from the JSON Schema so that new keys are included at once.
 
-A file grows one key, step or check at a time, and each is kept only if the loader accepts it.
+Each seed has a focus: one of the declared keys or choices, which take turns. The generator first
+searches for a small valid file that contains the focus, so that keys with rare preconditions appear
+too. The file then grows one key, step or check at a time, and keeps each that is valid.
 """
 
 from __future__ import annotations
@@ -8,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import re
 from itertools import islice
 
 import swimnomad
@@ -15,19 +18,23 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.steps import STEPS
-from tests.properties.schema_values import SCHEMA, Sampler, subkeys
+from tests.properties.schema_keys import SCHEMA, declared, subkeys, used
+from tests.properties.schema_values import Sampler
 
 ATTEMPTS = 4
 """The number of values that are tried for a key, a step or a check."""
+FOCUS_ROUNDS, FOCUS_ATTEMPTS = 8, 6
+"""The number of clusters in which the focus is tried, and of attempts in each."""
 UNUSUAL = 0.06
 """The probability that a quantity comes from its whole range, and not from a cheap part of it."""
 LARGE = 0.06
 """The fraction of scenarios that have about 30 nodes."""
+FOCUSES = sorted(declared(SCHEMA, ""))
 TOP = subkeys(SCHEMA, "")
 CLUSTER, NETWORK = (subkeys(TOP[name][0]["anyOf"][0], name) for name in ("cluster", "network"))
 SETTINGS = subkeys(SCHEMA["$defs"]["settings"], "settings")
 STEP, CHECK = (SCHEMA["$defs"][name]["anyOf"][0] for name in ("step", "expectation"))
-FREQUENT_KEYS = {"product": 0.7, "app": 0.15, "raft": 0.25, "zones": 0.2, "start": 0.8}
+FREQUENT_KEYS = {"app": 0.05, "product": 0.7, "raft": 0.25, "zones": 0.25, "start": 0.8}
 """The keys of `cluster` on which many other features depend, and the probability of trying each."""
 
 
@@ -44,21 +51,21 @@ class Draft:
     def __init__(self, document, on, sampler):
         self.document, self.on, self.sampler = document, on, sampler
 
-    def is_valid(self, **sections):
-        """Return whether the loader accepts the file with these top-level keys replaced."""
+    def error(self, **sections):
+        """Return the loader's error for the file with these top-level keys; empty if none."""
         document = self.document | sections
         try:
             load_text(json.dumps(document), self.on)
-        except ConfigError:
-            return False
+        except ConfigError as error:
+            return str(error)
         except Exception as error:
             error.add_note(f"while loading {json.dumps(document)}")
             raise
-        return True
+        return ""
 
     def accept(self, **sections):
         """Replace top-level keys if the result is valid, and return whether it is."""
-        if is_valid := self.is_valid(**sections):
+        if is_valid := not self.error(**sections):
             self.document = self.document | sections
         return is_valid
 
@@ -66,16 +73,66 @@ class Draft:
         """Accept the first valid result of a function, and return whether there was one."""
         return any(self.accept(**make_sections()) for _ in range(ATTEMPTS))
 
+    def start_with(self, focus):
+        """Search for a small file that contains a key or choice.
+
+        An error usually names what is missing, such as `set cluster.raft: true`. Its words are
+        therefore the hints for the next attempt.
+        """
+        sampler, rng, empty = self.sampler, self.sampler.rng, self.document
+        for _ in range(FOCUS_ROUNDS):
+            self.document, sampler.hints = empty, ()
+            for key, probability in FREQUENT_KEYS.items():
+                if rng.random() < probability:
+                    self.add_key("cluster", key)
+            self.add_some(self.add_step, STEPS, rng.choice([0, 0, 1]))
+            for _ in range(FOCUS_ATTEMPTS):
+                document = self._with(focus)
+                if not (error := self.error(**document)):
+                    self.document, sampler.hints = document, ()
+                    if focus in used(SCHEMA, "", document):
+                        return
+                    break
+                problem = error.partition("\n")[0].split(": ", 2)[-1].partition("one of")[0]
+                sampler.hints = {*sampler.hints, *re.findall(r"[\w-]+", problem.lower())}
+                self._add_hinted()
+        sampler.hints = ()
+
+    def _with(self, focus):
+        """Return the file with one more part, which leads to a key or choice. It may be invalid."""
+        sampler, document = self.sampler, self.document
+        sampler.focus = focus
+        section = sampler.rng.choice(sampler.towards_focus(TOP))
+        if section == "steps":
+            value = [*document["steps"], sampler.mapping(STEP, "step")]
+        elif section == "expect":
+            value = [sampler.mapping(CHECK, "expectation")]
+        elif isinstance(value := sampler.value(*TOP[section]), dict):
+            value = document[section] | value
+        sampler.focus = ""
+        return document | {section: value}
+
+    def _add_hinted(self):
+        """Try to add a cluster key or a step that the hints name."""
+        hinted = [word for word in (*CLUSTER, *STEPS) if word in self.sampler.hints]
+        word = self.sampler.rng.choice(hinted or [None])
+        if word in CLUSTER:
+            self.add_key("cluster", word)
+        if word in STEPS and len(self.document["steps"]) < 3:
+            self.add_step(word)
+
     def add_key(self, section, key):
-        declared = {"cluster": CLUSTER, "network": NETWORK}[section][key]
+        schema, path = {"cluster": CLUSTER, "network": NETWORK}[section][key]
         old = self.document[section]
-        return self.attempt(lambda: {section: old | {key: self.sampler.value(*declared)}})
+        if key in old:
+            return False
+        return self.attempt(lambda: {section: old | {key: self.sampler.value(schema, path)}})
 
     def add_setting(self, name):
         cluster = self.document["cluster"]
 
         def changed():
-            overrides = cluster.get("overrides", {}) | {name: self.sampler.value(*SETTINGS[name])}
+            overrides = {name: self.sampler.value(*SETTINGS[name])} | cluster.get("overrides", {})
             return {"cluster": cluster | {"overrides": overrides}}
 
         return self.attempt(changed)
@@ -99,8 +156,8 @@ class Draft:
         """
         valid = []
         for checks in candidates:
-            valid += islice((check for check in checks if self.is_valid(expect=[check])), 1)
-        while valid and not self.accept(expect=valid):
+            valid += islice((check for check in checks if not self.error(expect=[check])), 1)
+        while valid and not self.accept(expect=[*self.document["expect"], *valid]):
             valid.pop()
 
     def random_checks(self, word, *, is_timed):
@@ -128,8 +185,8 @@ def random_draft(seed, on="sim", *, is_cheap=False):
     sampler = Sampler(rng, nodes, 0 if is_cheap else UNUSUAL)
     draft = Draft({"cluster": {}, "network": {}, "steps": [], "expect": []}, on, sampler)
 
-    frequent = [key for key, probability in FREQUENT_KEYS.items() if rng.random() < probability]
-    for key in (*frequent, "nodes", *rng.sample(list(CLUSTER), 3)):
+    draft.start_with(FOCUSES[seed % len(FOCUSES)])
+    for key in ("nodes", *rng.sample(list(CLUSTER), 3)):
         draft.add_key("cluster", key)
     draft.add_some(draft.add_setting, SETTINGS, rng.choice([0, 1, 2, 3, 5]))
     draft.add_some(lambda key: draft.add_key("network", key), NETWORK, rng.choice([0, 0, 0, 1, 2]))
@@ -137,7 +194,7 @@ def random_draft(seed, on="sim", *, is_cheap=False):
         if key not in draft.document and rng.random() < 0.15:
             draft.attempt(lambda key=key: {key: sampler.value(*TOP[key])})
 
-    for _ in range(rng.choice([0, 1, 1, 1, 2, 2, 3, 4])):
+    for _ in range(rng.choice([0, 0, 1, 1, 1, 2, 3])):
         # Most checks are about the faults that peers should detect, so these appear more often.
         detectable = [word for word, step in STEPS.items() if step.DETECTED_NODES]
         draft.add_some(draft.add_step, detectable if rng.random() < 0.3 else STEPS, 1)

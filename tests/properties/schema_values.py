@@ -8,20 +8,7 @@ from __future__ import annotations
 
 import math
 
-from swimnomad.scenario.files.schema import scenario_schema
-
-SCHEMA = scenario_schema()
-EXCLUDED = {
-    "cluster.program": "runs a program",
-    "cluster.programs": "runs programs",
-    "cluster.kind": "runs programs",
-    "cluster.config": "reads a file",
-    "cluster.app-dir": "reads a directory",
-    "cluster.app-members": "runs a function of an application with its own gossip protocol",
-    "step.restart.program": "runs a program",
-    "adapt": "applies only to options of the command line",
-}
-"""The keys that are never generated, with the reason. All others are."""
+from tests.properties.schema_keys import declared, forms, resolve, subkeys
 
 HOUR = 3600
 QUANTITIES = {
@@ -41,7 +28,7 @@ NAMES = ["a", "b"]
 """The names of zones, regions, step IDs, events and so on. They are few, so that they match."""
 GROUPS = ["c", "d"]
 TARGETS = [
-    *("node-1", "node-2", "node-3", "s1", "s2", "a-1", "b-1", "node-[12]", "extra"),
+    *("node-1", "node-2", "node-3", "s1", "s2", "a-1", "b-1", "node-[12]", "extra", "each"),
     *("*", "*", "servers", "clients", "leader", "follower", "zone of leader", "of a", "not of a"),
     *("random", "random", "random 2", "random 50% of *", *NAMES, *NAMES, *GROUPS),
 ]
@@ -50,36 +37,17 @@ TEXTS = {
     "name": NAMES,
     "version": ["1.0.4", "1.7.3", "1.9.0", "1.11.3", "1.20.0"],
     "cidrs_allowed": ["10.0.0.0/8", "10.0.0.0/30"],
-    "advertise": ["10.9.0.1"],
+    "advertise_addr": ["10.9.0.1"],
+    "between": [["node-1", "node-2"], ["node-1", "*"], NAMES],
+    "group": GROUPS,
+    "region": NAMES,
     "app": ["tests.properties.schema_scenarios:chatty_app"],
 }
-"""Values for the text fields that need a special syntax, by the start of the key."""
+"""Values for the text fields that need a special syntax, or the name of something."""
 MAPPING_KEYS = {"quantiles": ["50%", "99%"], "groups": GROUPS}
 """The keys of a free mapping, if they are not `NAMES`."""
 NODE_COUNTS = ("nodes", "zones", "regions", "clients", "sites")
 """The keys whose integers are numbers of nodes. Their whole range would take days to simulate."""
-
-
-def resolve(schema, path):
-    """Follow a reference. The path of a key in a definition starts with the definition's name."""
-    if name := schema.get("$ref", "").rpartition("/")[2]:
-        return SCHEMA["$defs"][name], name
-    return schema, path
-
-
-def forms(schema):
-    """Return the alternative forms of a value; empty if it has only one."""
-    return [] if "type" in schema else schema.get("anyOf") or schema.get("oneOf") or []
-
-
-def subkeys(schema, path):
-    """Return the schema and the path of each key of a mapping, without the excluded ones."""
-    paths = {key: f"{path}.{key}".lstrip(".") for key in schema.get("properties", ())}
-    return {
-        key: (schema["properties"][key], subpath)
-        for key, subpath in paths.items()
-        if subpath not in EXCLUDED
-    }
 
 
 class Sampler:
@@ -89,10 +57,27 @@ class Sampler:
         rng: The source of randomness.
         nodes: The approximate size of the cluster.
         unusual: The probability that a quantity comes from its whole range.
+
+    Attributes:
+        focus: The path of a key or choice that the next value contains if it can; empty for none.
+        hints: Words that are preferred as keys and values, if they fit.
     """
 
     def __init__(self, rng, nodes, unusual):
         self.rng, self.nodes, self.unusual = rng, nodes, unusual
+        self.focus, self.hints = "", ()
+
+    def pick(self, options):
+        """Return one of the options, usually a hinted one if there is any."""
+        hinted = [option for option in options if option in self.hints]
+        return self.rng.choice(hinted if hinted and self.rng.random() < 0.8 else options)
+
+    def towards_focus(self, keys):
+        """Return those results of `subkeys` that are the focus, or can contain it."""
+        # A loop can contain every step, so a key on the focus's own path comes first.
+        focus = self.focus.partition("=")[0]
+        direct = [key for key, (_, path) in keys.items() if f"{focus}.".startswith(f"{path}.")]
+        return direct or [key for key in keys if self.focus in declared(*keys[key])]
 
     def value(self, schema, path):
         """Return a value for the key with this dotted path."""
@@ -104,8 +89,15 @@ class Sampler:
             return self.quantity(definition, path)
         schema, path = resolve(schema, path)
         if "enum" in schema or "const" in schema:
-            return rng.choice(schema.get("enum") or [schema["const"]])
+            choices = schema.get("enum") or [schema["const"]]
+            for choice in choices:
+                if f"{path}={choice}" == self.focus:
+                    self.focus = ""
+                    return choice
+            return self.pick(choices)
         if alternatives := forms(schema):
+            focused = [form for form in alternatives if self.focus in declared(form, path)]
+            alternatives = focused or alternatives
             # The first form is the complete one; the others are short forms, or `null`.
             is_complete = rng.random() < 0.7
             return self.value(alternatives[0] if is_complete else rng.choice(alternatives), path)
@@ -136,15 +128,26 @@ class Sampler:
         rng = self.rng
         if "properties" not in schema:
             names = MAPPING_KEYS.get(path.rpartition(".")[2], NAMES)
+            names = names[: rng.randint(schema.get("minProperties", 1), len(names))]
             return {name: self.value(schema["additionalProperties"], path) for name in names}
         known = subkeys(schema, path)
         words = [form["required"][0] for form in schema.get("oneOf", ())]
-        keys = [*schema.get("required", ()), *([word or rng.choice(words)] if words else [])]
+        keys = list(schema.get("required", ()))
+        if focused := self.towards_focus(known):
+            keys.append(rng.choice(focused))
+            if known[keys[-1]][1] == self.focus:
+                self.focus = ""
+        if words and not set(keys) & set(words):
+            keys.append(word or rng.choice(words))
         optional = [key for key in known if key not in (*keys, *words)]
         most = schema.get("maxProperties", 1 if words else 3)
         count = rng.randint(schema.get("minProperties", 0), most)
+        if "maxProperties" in schema:
+            count = max(count - len(keys), 0)
         keys += rng.sample(optional, min(count, len(optional)))
-        return {key: self.value(*known[key]) for key in keys}
+        if self.hints and "maxProperties" not in schema:
+            keys += [key for key in optional if key in self.hints and rng.random() < 0.5]
+        return {key: self.value(*known[key]) for key in dict.fromkeys(keys)}
 
     def quantity(self, kind, path, maximum=math.inf):
         """Return a log-uniform quantity as text. An unusual one may be 0, or a limit."""
@@ -161,12 +164,11 @@ class Sampler:
         return f"{round(min(number, high), digits):.15g}{unit}"
 
     def text(self, path, *, is_key):
-        """Return a value for a text field. Most of them are targets, or the names of something."""
+        """Return a value for a text field. Most of them are targets."""
         key = path.rpartition(".")[2]
         if is_key:
             return self.rng.random() < 0.5
-        for start, texts in TEXTS.items():
-            if key.startswith(start):
-                return self.rng.choice(texts)
+        if key in TEXTS:
+            return self.rng.choice(TEXTS[key])
         all_but_one = f"random {self.nodes - 1}"
-        return self.rng.choice([*TARGETS, all_but_one, all_but_one, 1, 2, 3, "30%"])
+        return self.pick([*TARGETS, all_but_one, all_but_one, 1, 2, 3, "30%"])

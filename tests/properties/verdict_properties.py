@@ -17,8 +17,8 @@ from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.loops import all_steps
 from tests.cpu_budget import cpu_budget
+from tests.properties.schema_keys import subkeys
 from tests.properties.schema_scenarios import CHECK, Draft
-from tests.properties.schema_values import subkeys
 
 REMARK = "observed for"
 """The words with which a check says that its verdict holds only for the observed time."""

@@ -19,7 +19,7 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.steps import STEPS
 from tests.properties.schema_keys import SCHEMA, declared, subkeys, used
-from tests.properties.schema_values import Sampler
+from tests.properties.schema_values import NAMES, Sampler
 
 ATTEMPTS = 4
 """The number of values that are tried for a key, a step or a check."""
@@ -94,7 +94,8 @@ class Draft:
                         return
                     break
                 problem = error.partition("\n")[0].split(": ", 2)[-1].partition("one of")[0]
-                sampler.hints = {*sampler.hints, *re.findall(r"[\w-]+", problem.lower())}
+                words = re.findall(r"[\w-]+", problem.lower())
+                sampler.hints = {*sampler.hints, *words, *(f"{word}s" for word in words)}
                 self._add_hinted()
         sampler.hints = ()
 
@@ -145,6 +146,9 @@ class Draft:
             step = self.sampler.mapping(STEP, "step", word)
             if "at" in keys:
                 step = {word: step[word]}
+            # Only a step with an ID can be healed by name, or have checks of its own.
+            if len(steps) < len(NAMES) and self.sampler.rng.random() < 0.5:
+                step["id"] = NAMES[len(steps)]
             return {"steps": [*steps, step | keys]}
 
         return self.attempt(changed)

@@ -39,6 +39,7 @@ TEXTS = {
     "cidrs_allowed": ["10.0.0.0/8", "10.0.0.0/30"],
     "advertise_addr": ["10.9.0.1"],
     "between": [["node-1", "node-2"], ["node-1", "*"], NAMES],
+    "step": NAMES,
     "group": GROUPS,
     "region": NAMES,
     "app": ["tests.properties.schema_scenarios:chatty_app"],
@@ -105,7 +106,7 @@ class Sampler:
             case "object":
                 return self.mapping(schema, path)
             case "array":
-                items = schema.get("prefixItems") or [schema["items"]] * rng.randint(1, 2)
+                items = schema.get("prefixItems") or [schema["items"]] * rng.choice([1, 1, 2, 2, 3])
                 return [self.value(item, path) for item in items]
             case "integer" if set(path.split(".")) & set(NODE_COUNTS):
                 is_total = path == "cluster.nodes"
@@ -138,7 +139,8 @@ class Sampler:
             if known[keys[-1]][1] == self.focus:
                 self.focus = ""
         if words and not set(keys) & set(words):
-            keys.append(word or rng.choice(words))
+            keys.append(word or self.pick(words))
+            self.hints = {*self.hints} - {keys[-1]}  # Otherwise loops would nest without end.
         optional = [key for key in known if key not in (*keys, *words)]
         most = schema.get("maxProperties", 1 if words else 3)
         count = rng.randint(schema.get("minProperties", 0), most)

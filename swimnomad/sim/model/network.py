@@ -87,7 +87,8 @@ class ModelNetwork:
         self, tables: Tables, paths: Topology | ModelLink, tcp: TcpSettings | None
     ) -> None:
         self._tables, self._pool = tables, tables.pool
-        self._faults: list[ModelFault] = []
+        self._faults: dict[ModelFault, float] = {}
+        """The active faults, each with the time at which it started."""
         self._numbers: list[float] = []
         self._first_numbers: dict[Latency, int] = {}
         links, settings = (
@@ -117,7 +118,7 @@ class ModelNetwork:
 
     def add(self, fault: ModelFault) -> None:
         """Start a fault."""
-        self._faults.append(fault)
+        self._faults[fault] = self._pool.state.now
         self.update()
 
     def remove(self, faults: Sequence[ModelFault]) -> None:
@@ -126,13 +127,14 @@ class ModelNetwork:
         state.must_release |= any(fault.is_held for fault in faults)
         if any(fault.is_cut for fault in faults):
             state.cut_ended = state.now
-        self._faults = [one for one in self._faults if one not in faults]
+        self._faults = {one: since for one, since in self._faults.items() if one not in faults}
         self.update()
 
     def update(self) -> None:
         """Write the active faults into the tables, for example after their sides have changed."""
         state, tables = self._pool.state, self._tables
-        self._faults = faults = [one for one in self._faults if one.until > state.now]
+        faults = {one: since for one, since in self._faults.items() if one.until > state.now}
+        self._faults = faults
         state.fault_count = len(faults)
         state.faults_until = max((fault.until for fault in faults), default=0.0)
         capacity = self._pool.settings.capacity
@@ -143,7 +145,7 @@ class ModelNetwork:
             its_sides[fault.receivers] |= layout.RECEIVES
             stored.until, stored.loss, stored.is_mutual = fault.until, fault.loss, fault.is_mutual
             stored.is_blocked, stored.is_held = fault.is_blocked, fault.is_held
-            stored.is_cut = fault.is_cut
+            stored.since, stored.is_cut = faults[fault], fault.is_cut
             stored.applies_to[layout.UDP] = fault.transport != "tcp"
             stored.applies_to[layout.TCP] = fault.transport != "udp"
             self.store_delay(fault.latency or Latency(), stored.delay)

@@ -83,3 +83,30 @@ def test_leave_replaces_the_alive_message_that_a_new_node_has_queued(on) -> None
     cluster = "cluster: {nodes: 16, start: converged, overrides: {retransmit_mult: 12}}"
     steps = "steps: [start: new, {after: 100ms, leave: 'node-1?'}]"
     assert run_on(on, f"{cluster}\n{steps}\nduration: 5s", 1).queues.broadcasts.peak == 17
+
+
+SLOW_POOL = """\
+cluster: {{nodes: 4, start: converged, {cluster}}}
+network: {{latency: 10ms}}
+steps: [{steps}]
+duration: 1s
+expect: [{check}]
+"""
+
+
+@BOTH
+@pytest.mark.parametrize("fault", ["kill", "partition"])
+@pytest.mark.parametrize(("delay", "status"), [("15ms", "none"), ("25ms", "alive")])
+def test_join_arrives_only_if_its_handshake_has_ended_before_a_fault(on, fault, delay, status):
+    steps = f"start: new, {{after: {delay}, {fault}: new}}"
+    check = f"{{status: {{of: new, as: {status}, seen-by: node-1}}, at: 100ms}}"
+    text = SLOW_POOL.format(cluster="profile: lan", steps=steps, check=check)
+    assert run_on(on, text, 1).checks[0].outcome == "passed"
+
+
+@BOTH
+@pytest.mark.parametrize(("delay", "missed"), [("15ms", 3), ("25ms", 0)])
+def test_update_over_tcp_arrives_only_if_its_handshake_has_ended_before_a_crash(on, delay, missed):
+    steps = f"broadcast: {{size: 2kB, target: node-1}}, {{after: {delay}, kill: node-1}}"
+    text = SLOW_POOL.format(cluster="product: alertmanager", steps=steps, check="")
+    assert run_on(on, text, 1).updates_missed == missed

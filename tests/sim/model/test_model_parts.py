@@ -125,9 +125,14 @@ def test_generator_has_the_full_period_of_its_multiplier() -> None:
         assert {pow(base, prime - 1, prime) for base in (2, 3, 5, 7, 11, 13)} == {1}
 
 
+def dialled_arrival(pool, dialled, caller, callee):
+    connected = network.connect(pool, dialled, caller, callee)
+    return network.request_arrival(pool, connected, caller, callee)
+
+
 def test_lost_syn_adds_one_second_and_lost_final_ack_adds_no_delay() -> None:
     pool = cluster_of(2, paths=ModelLink(Latency(), loss=0.2)).tables.pool
-    requests = np.array([network.request_arrival(pool, 0.0, 0, 1) for _ in range(4000)])
+    requests = np.array([dialled_arrival(pool, 0.0, 0, 1) for _ in range(4000)])
     assert np.mean(requests == 0) == pytest.approx(0.8**3, abs=0.03)
     assert np.mean(requests < 1) == pytest.approx(0.8**2 * (1 - 0.2**3), abs=0.03)
 
@@ -144,7 +149,7 @@ def test_packet_arrival_time_depends_on_regions_and_stalls() -> None:
     cluster.network.add(ModelFault(far, ~far, until=2.0, is_held=True))
     assert arrivals(network.packet_arrival) == pytest.approx([0.001, layout.HELD])
     # The third SYN gets through, then the rest of the handshake and the request follow.
-    assert arrivals(network.request_arrival) == pytest.approx([0.003, 3.3])
+    assert arrivals(dialled_arrival) == pytest.approx([0.003, 3.3])
 
 
 @pytest.mark.parametrize(

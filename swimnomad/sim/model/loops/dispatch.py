@@ -213,7 +213,9 @@ def handle_message(pool: Pool, event: Event) -> None:
     elif event.kind != USER_EVENT:
         serf.on_intent(pool, event.member, event.kind, event.slot, event.value, event.accuser)
     elif not pool.settings.has_serf:
-        updates.receive_update(pool, event.member, event.value, event.accuser != NOT_RELAYED)
+        is_relayed = event.accuser != NOT_RELAYED
+        if is_relayed or not updates.is_unsent(pool, event):
+            updates.receive_update(pool, event.member, event.value, is_relayed)
     elif serf.receive_user_event(pool, event.member, event.slot):
         enqueue(pool, event.member, USER_EVENT, event.slot, event.value, 0)
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 import math
 from typing import Annotated
 
-from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, UInt16, struct
+from swimnomad.sim.model.loops.structs import Float32, Int8, Int16, Int32, Struct, UInt16, struct
 from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 
 NEVER = math.inf
@@ -435,7 +435,10 @@ class Event(Struct):
     """Something that happens to `member`. The use of the other fields depends on its kind."""
 
     deadline: float
-    """The time at which the caller of a TCP connection, or the sender of a ping, gives up."""
+    """The time at which the caller of a TCP connection, or the sender of a ping, gives up.
+    For an update over TCP, the time at which its connection is established."""
+    handshake: Float32
+    """The seconds from the start of a push/pull until its connection is established."""
     next: Int32
     """The event that follows it at the same time, or the next unused one; else `NO_EVENT`."""
     member: Int32
@@ -570,6 +573,7 @@ class Fault(Struct):
     """A `ModelFault`. The members on its sides are in `Pool.sides`."""
 
     delay: Delay
+    since: float
     until: float
     loss: float
     applies_to: Annotated[list[bool], 2]

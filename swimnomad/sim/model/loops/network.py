@@ -169,9 +169,8 @@ def tcp_packet_arrival(pool: Pool, sent: float, sender: int, receiver: int) -> f
 
 
 @loop
-def request_arrival(pool: Pool, dialled: float, caller: int, callee: int) -> float:
-    """Return the arrival time of a request on a new TCP connection."""
-    connected = connect(pool, dialled, caller, callee)
+def request_arrival(pool: Pool, connected: float, caller: int, callee: int) -> float:
+    """Return the arrival time of a request on a TCP connection that has just been established."""
     # The request follows the last ACK of the handshake, and repeats it if that is lost.
     ack = segment_arrival(pool, connected, caller, callee, 0.0)
     return max(ack, segment_arrival(pool, connected, caller, callee, RETRANSMISSION_TIMEOUT))
@@ -210,9 +209,13 @@ def send_syn(
 
 @loop
 def is_tcp_blocked(pool: Pool, time: float, one: int, other: int) -> bool:
-    """Return whether a fault stops TCP between two members, in either direction."""
+    """Return whether a fault stops TCP between two members, in either direction.
+
+    For a time in the past, only the faults that are still active count.
+    """
     for number in range(pool.state.fault_count):
-        stops_tcp = pool.faults[number].is_blocked or pool.faults[number].is_held
+        fault = pool.faults[number]
+        stops_tcp = (fault.is_blocked or fault.is_held) and fault.since <= time
         if stops_tcp and is_hit_either_way(pool, number, TCP, time, one, other):
             return True
     return False

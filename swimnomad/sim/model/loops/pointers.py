@@ -36,6 +36,7 @@ _NUMBERS = {
     ctypes.c_uint16: types.uint16,
     ctypes.c_int32: types.int32,
     ctypes.c_int64: types.int64,
+    ctypes.c_float: types.float32,
     ctypes.c_double: types.float64,
 }
 
@@ -61,6 +62,8 @@ class _PointerModel(models.PrimitiveModel):
 
 def _numba_type(c_type: Any) -> Any:
     """Return the type that a field or an item has once it is read."""
+    if c_type is ctypes.c_float:
+        return types.float64
     if c_type in _NUMBERS:
         return types.int64 if isinstance(_NUMBERS[c_type], types.Integer) else _NUMBERS[c_type]
     return Pointer(c_type if issubclass(c_type, ctypes.Structure) else c_type._type_)

@@ -38,6 +38,7 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
 )
 from swimnomad.sim.model.loops.network import (
+    connect,
     is_cut,
     packet_arrival,
     request_arrival,
@@ -252,7 +253,8 @@ def ping_over_tcp(pool: Pool, member: int, attempt: int) -> None:
     round_ = pool.members[member].round
     if not send_syn(pool, member, round_.target, PINGS, attempt, round_.deadline):
         return
-    request = request_arrival(pool, pool.state.now, member, round_.target)
+    connected = connect(pool, pool.state.now, member, round_.target)
+    request = request_arrival(pool, connected, member, round_.target)
     life = pool.peers[round_.target].life
     if request < round_.deadline and life != STOPPED:
         count_bytes(pool, member, round_.target, pool.settings.ping_bytes)

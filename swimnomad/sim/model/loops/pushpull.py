@@ -42,6 +42,7 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
 )
 from swimnomad.sim.model.loops.network import (
+    connect,
     is_tcp_blocked,
     request_arrival,
     response_arrival,
@@ -111,13 +112,37 @@ def send_request(
     peer = holder_of(pool, peer)
     if not send_syn(pool, caller, peer, purpose, attempt, deadline):
         return
-    arrival = request_arrival(pool, pool.state.now, caller, peer)
+    connected = connect(pool, pool.state.now, caller, peer)
+    arrival = request_arrival(pool, connected, caller, peer)
     if arrival < deadline:
         if pool.peers[peer].life != STOPPED:  # The kernel of a paused member takes the request too.
             count_bytes(pool, caller, peer, state_bytes(pool, caller))
         event = schedule_input(pool, arrival, PUSH_PULL, caller, peer)
         event.boot, event.value, event.deadline = pool.members[caller].boot, purpose, deadline
         event.target = pool.members[caller].leave_phase
+        event.handshake = connected - dial_time(pool, event)
+
+
+@loop
+def dial_time(pool: Pool, request: Event) -> float:
+    """Return when the caller started a push/pull."""
+    return request.deadline - tuning_of(pool, request.sender).tcp_timeout
+
+
+@loop
+def was_sent(pool: Pool, request: Event) -> bool:
+    """Return whether a request has left its caller, which happens at the end of the handshake.
+
+    A later crash or fault cannot stop it. After an earlier fault, the caller tries again.
+    """
+    caller, peer = request.sender, request.member
+    if pool.members[caller].boot != request.boot:  # The state that it carries is gone.
+        return False
+    connected = dial_time(pool, request) + request.handshake
+    is_blocked = is_tcp_blocked(pool, connected, caller, peer)
+    if pool.peers[caller].life == STOPPED:
+        return connected <= pool.carriers[caller].stopped and not is_blocked
+    return not is_blocked or send_syn(pool, caller, peer, request.value, 0, request.deadline)
 
 
 @loop
@@ -128,11 +153,11 @@ def on_request(pool: Pool, request: Event) -> None:
     that is too large is discarded, although its sender has merged the request.
     """
     state, settings, caller, peer = pool.state, pool.settings, request.sender, request.member
-    if pool.peers[caller].life == STOPPED or pool.members[caller].boot != request.boot:
+    if not was_sent(pool, request):
         return
     response = response_arrival(pool, state.now, peer, caller)
     is_in_time = response < request.deadline and not is_tcp_blocked(pool, state.now, caller, peer)
-    if is_in_time:
+    if is_in_time and pool.peers[caller].life != STOPPED:
         end_dial(pool, caller, request.value, response)
     if pool.peers[peer].life == STOPPED:
         return

@@ -10,6 +10,7 @@ Int8 = Annotated[int, ctypes.c_int8]
 Int16 = Annotated[int, ctypes.c_int16]
 UInt16 = Annotated[int, ctypes.c_uint16]
 Int32 = Annotated[int, ctypes.c_int32]
+Float32 = Annotated[float, ctypes.c_float]
 Struct = ctypes.Structure
 
 LOOPS: list[Callable[..., object]] = []

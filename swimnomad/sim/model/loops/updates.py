@@ -19,6 +19,7 @@ from swimnomad.sim.model.loops.layout import (
     STOPPED,
     SUSPECT,
     USER_EVENT,
+    Event,
     Pool,
 )
 from swimnomad.sim.model.loops.network import connect, response_arrival
@@ -85,7 +86,16 @@ def send_to_each_peer(pool: Pool, member: int, value: int) -> None:
             count_bytes(pool, member, peer, size)
             arrival = response_arrival(pool, connected, member, peer)
             event = deliver(pool, arrival, member, peer, USER_EVENT, pool.state.update_slot, value)
-            event.accuser = NOT_RELAYED
+            event.accuser, event.deadline = NOT_RELAYED, connected
+            event.boot = pool.members[member].boot
+
+
+@loop
+def is_unsent(pool: Pool, event: Event) -> bool:
+    """Return whether the sender of an update over TCP has stopped before it was connected."""
+    sender = event.sender
+    has_stopped = pool.peers[sender].life == STOPPED or pool.members[sender].boot != event.boot
+    return has_stopped and pool.carriers[sender].stopped < event.deadline
 
 
 @loop

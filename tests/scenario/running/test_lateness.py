@@ -77,7 +77,7 @@ def test_delay_is_blamed_on_the_step_that_took_the_time():
 
 def test_delay_by_a_wait_does_not_suggest_a_background_step():
     result = run("kill: node-3, {after: converged, heal: }, {at: 1s, kill: node-2}")
-    assert result.notes[1].endswith("because step 2 (heal) was still waiting to start.")
+    assert result.notes[-1].endswith("because step 2 (heal) was still waiting to start.")
 
 
 def test_delay_by_the_start_of_the_cluster_is_reported():

@@ -254,10 +254,10 @@ def test_saved_scenarios_show_the_shorter_outage(capsys, monkeypatch, tmp_path):
 def test_rollout_is_unknown_if_the_products_own_gossip_is_not_simulated(
     capsys, monkeypatch, tmp_path, product
 ):
-    path, answer = tmp_path / "all-at-once.yaml", tmp_path / "answer.json"
+    path, answer = tmp_path / "one-by-one.yaml", tmp_path / "answer.json"
     path.write_text(
         f"cluster: {{nodes: 3, product: {product}, start: converged}}\n"
-        "steps: [rollout: {batch: 3, how: leave}]"
+        "steps: [rollout: {batch: 1, how: leave}]"
     )
     command = CommandLine(capsys, monkeypatch)
     outcome = command("tune", "--scenario", str(path), "--jobs=1", "--json", str(answer))

@@ -41,6 +41,7 @@ NOT_AVAILABILITY = {
     "leaves-taken-for-crashes": "limits failure events, and no node reports one",
     "clients-down": "is about running clients that are marked down",
     "leader-changes": "limits elections",
+    "health-score": "limits local health scores, and no node has one",
     "queues": "limits queued messages",
     "stable-queues": "limits the growth of queues",
     "load": "limits traffic",

@@ -14,6 +14,7 @@ from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.gossip_settings import gossip_settings
+from swimnomad.protocol.serf.bounds import MEAN_WAITS
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.inputs import ForceLeave, SerfInput
 from swimnomad.protocol.serf.joins import SerfJoins
@@ -26,7 +27,7 @@ from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec, SimCluster, nomad_core
 from swimnomad.sim.host import Host
-from swimnomad.sim.invariants import RECONNECT_WAITS, VIOLATIONS_MAX, Invariants, Violation
+from swimnomad.sim.invariants import VIOLATIONS_MAX, Invariants, Violation
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 
@@ -542,7 +543,7 @@ def test_split_delays_agreement_in_proportion_to_the_mean_reconnect_time(monkeyp
     world.heal()
     # node-1 has two failed members, and the only link that is left is one of them.
     serf_of(cluster, "node-2")._context.table.erase("node-1.global")
-    limit = RECONNECT_WAITS * 2 * serf_of(cluster, "node-1").config.reconnect_interval
+    limit = MEAN_WAITS * 2 * serf_of(cluster, "node-1").config.reconnect_interval
     assert invariants.time_to_agreement == pytest.approx(limit + BOUND)
     world.run_for(limit + BOUND - 10.0)
     assert invariants.violations == []

@@ -38,10 +38,10 @@ def _difference(
         return "status"
     members = one.table.get(name), other.table.get(name)
     ltimes = {member.status_ltime for member in members if member}
-    if any(member is None or member.status is not Status.ALIVE for member in members):
-        # A leave or a prune is still to be refuted. In Serf, only a newer join can end a leave.
-        if len(ltimes) > 1 or one.swim.config.compat == "safe":
-            return "status"
+    is_departing = any(member is None or member.status is not Status.ALIVE for member in members)
+    # A leave or a prune is still to be refuted. In Serf, only a newer join can end a leave.
+    if is_departing and (len(ltimes) > 1 or one.swim.config.compat == "safe"):
+        return "status"
     if first.meta != second.meta:
         return "news"
     # A member refutes a version of itself that is newer than its own.

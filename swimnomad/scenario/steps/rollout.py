@@ -76,7 +76,8 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
 
     def usual_length(self, nodes: int) -> float:
         each = RESTART_SECONDS + self.downtime + self.ready_after + self.pause
-        return math.ceil(nodes / self.batch) * each
+        batch = max(self.batch, 1)  # Validation also asks about an invalid step.
+        return math.ceil(nodes / batch) * each
 
     def problems(self, survey: Survey, key: str) -> Problems:
         cluster = survey.cluster

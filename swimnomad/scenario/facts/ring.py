@@ -90,6 +90,8 @@ class Ring:
         self.losses: dict[Request, list[QuorumLoss]] = {"writes": [], "reads": []}
         self.had_quorum = False
         """Whether any node's copy has ever allowed all requests."""
+        self.has_ready_node = False
+        """Whether any running node gets requests. If not, no copy may show an entry's age."""
         self._sample: RingSampled | None = None
         self._sampled = self._ready = nodes.numbering.none()
         """The nodes whose present process is in that sample, and those that have had a quorum."""
@@ -142,8 +144,9 @@ class Ring:
                     self._ready, self.had_quorum = self._ready | observers, True
                 for request in requests if (count := len(observers & self._ready)) else ():
                     lacking[request].append((count, failing))
+        self.has_ready_node = bool(self._ready & counted)
         is_starting = bool(running) and not self.had_quorum and now < START_TIME
-        if not (self._ready & counted or is_starting):
+        if not (self.has_ready_node or is_starting):
             stopped = numbering.set_of(self._nodes.current) - running
             lacking = {request: [(self._nodes.count, stopped)] for request in lacking}
             by_entries.setdefault(self._timed_out(event.settings, now), 0)

@@ -73,8 +73,8 @@ class RingPart(Part):
 
     def _is_ageing(self, sample: RingSampled, since: float) -> bool:
         """Return whether a healthy entry is from before `since`, so that it may be the last one."""
-        if not sample.views:
-            return sample.time <= since + self.reaction_time
+        if not self._facts.ring.has_ready_node and sample.time <= since + self.reaction_time:
+            return True
         return sample.time <= since or sample.time - sample.oldest_age < since
 
     def _count_wrong(self, sample: RingSampled) -> int:

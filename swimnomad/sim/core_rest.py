@@ -9,13 +9,13 @@ from collections.abc import Collection, Iterator, Mapping
 from msgspec.structs import replace
 
 from swimnomad.base.names import Address, address_at
-from swimnomad.protocol.serf import differences
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.joins import reconnect_rate
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, ReconnectTick
 from swimnomad.protocol.swim import timers
 from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.sim import differences
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.gossip_rest import Activity, Differences, GossipPart, removal

@@ -28,5 +28,5 @@ def test_steps_waits_and_checks_are_reported_in_order() -> None:
         "step 3 (kill) runs at 40 s",
         "step 3 (kill)",
         "waiting for checks: detected",
-        "waiting for the probes in progress to finish",
+        "waiting for the queued messages to be sent",
     ]

@@ -165,7 +165,7 @@ expect: [{leader: {none: NONE}, of: crash}]
 """
     none = only_check(FIVE + text.replace("NONE", "true"))
     assert none.passed
-    assert none.measured == "all servers knew no leader"
+    assert none.measured.startswith("all servers knew no leader; observed for 18.6 s")
     some = only_check(FIVE + text.replace("NONE", "false"))
     assert not some.passed
     assert some.measured == "node-3, node-4 follow no leader"

@@ -148,7 +148,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         if self._settled_at is None:
             self._settled_at = self.scene.backend.now
         end = self._settled_at + min(self._period, HORIZON)
-        return max(end - self.scene.backend.now - EPSILON, 0.0)
+        return max(end - self.scene.backend.now, 0.0)
 
     def doubt_at_the_end(self, remedy: str) -> str:
         now, interval = self.scene.backend.now, self._period

@@ -115,7 +115,7 @@ class DrillRun[B: Backend](Run[B]):
         checker: type[Checker],
     ) -> None:
         super().__init__(scenario, backend, stream, seed, checker)
-        self._has_raft = scenario.cluster.raft
+        self._has_raft = scenario.cluster.raft and isinstance(backend, RaftAccess)
         self._costs: list[FaultCost] = []
         self._trial: _Trial | None = None
         self._voters: dict[str, list[str]] = {}
@@ -123,7 +123,7 @@ class DrillRun[B: Backend](Run[B]):
         """The unmet Raft condition at the last read, such as `a leader`; empty if healthy."""
         self._raft_read_at = self._raft_healthy_since = 0.0
         self._writer = _Writer(backend)
-        self._why_no_writes = _why_no_writes(scenario)
+        self._why_no_writes = _why_no_writes(scenario) if self._has_raft else "needs Raft"
         self.loop.before_poll = self._report_wait
 
     # --- steps ------------------------------------------------------------------------------------
@@ -274,8 +274,6 @@ class DrillRun[B: Backend](Run[B]):
 def _why_no_writes(scenario: Scenario) -> str:
     """Return a phrase that says why a drill cannot write; empty if it can try."""
     cluster, program = scenario.cluster, scenario.cluster.main_program
-    if not cluster.raft:
-        return "needs Raft"
     if len(cluster.sizes) > 1 or cluster.labels:
         return "is not supported with several regions or labelled clusters"
     if program.definition is not OWN_AGENT.definition and "write" not in program.features:

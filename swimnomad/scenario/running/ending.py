@@ -35,8 +35,7 @@ def at_the_end(
     if result.unknown or check.is_final(has_passed=result.passed):
         return result
     now, disturbance = check.scene.backend.now, rest.disturbance
-    remaining = rest.remaining(check, has_passed=result.passed)
-    if awaited := rest.cut_short(check, remaining):
+    if awaited := rest.cut_short(check, has_passed=result.passed):
         calm = show_seconds(now - rest.calm_since)
         text = f"{calm} after {rest.last_change}, without waiting for {awaited}; {remedy}"
         if result.passed:
@@ -48,7 +47,7 @@ def at_the_end(
     observed = f"observed for {show_seconds(now - start)}"
     if disturbance:
         return with_remark(result, f"{observed} with {disturbance.noun}")
-    if remaining:
+    if remaining := rest.remaining(check, has_passed=result.passed):
         return with_remark(result, f"{observed}, without waiting longer for {remaining[0].text}")
     return with_remark(result, observed) if check.IS_AVERAGE else result
 

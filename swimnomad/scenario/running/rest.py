@@ -143,11 +143,11 @@ class Rest:
             and (unrest.sign > Sign.REMOVAL or check.sees_removals(has_passed=has_passed))
         ]
 
-    def cut_short(self, check: CheckKind, remaining: Sequence[Unrest]) -> str:
+    def cut_short(self, check: CheckKind, *, has_passed: bool) -> str:
         """Return what a run that ends now should have waited for; empty if it was long enough.
 
-        Each fault must once have had the time to fail the check. After that, only a state that is
-        seen to be changing counts.
+        Each fault must once have had the time to fail the check, and a check that fails must have
+        had the time to recover. After that, only a state that is seen to be changing counts.
         """
         executed = {id(step.args) for step in self._first_executions}
         planned = (args for action in self._unfinished for args in _disturbing_steps(action))
@@ -156,14 +156,17 @@ class Rest:
         now = self._backend.now
         awaited = [
             unrest
-            for unrest in remaining
+            for unrest in self.remaining(check, has_passed=has_passed)
             if self.is_awaited(unrest, self.calm_since)
             and now < self.calm_since + HORIZON
             and unrest.due <= now + LONG_WAIT
         ]
         cluster = self._scenario.cluster
-        reaction_time = check.reaction_time(cluster, cluster.bound(self._facts.nodes.count))
-        is_early = now < self._last_new_change() + reaction_time - EPSILON
+        bound = cluster.bound(self._facts.nodes.count)
+        if has_passed:
+            is_early = now < self._last_new_change() + check.reaction_time(cluster, bound) - EPSILON
+        else:
+            is_early = now < self.calm_since + check.time_needed(cluster, bound) - EPSILON
         if self.disturbance:
             is_early = is_early and now < self.observed_until - EPSILON
             return f"the effects of {self.disturbance.noun}" if is_early else ""

@@ -58,6 +58,7 @@ class Settling:
                     self._on_progress(f"waiting for {(text := unrest.text)}")
                 await self._loop.wait_until(self._next_look(unrest))
             elif seconds := self._checker.time_to_decide():
+                seconds = max(seconds, 2 * EPSILON)  # A shorter wait would not advance the time.
                 await self._loop.wait_until(self._backend.now + min(seconds, self._pause()))
             else:
                 return

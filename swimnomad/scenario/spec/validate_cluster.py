@@ -267,6 +267,9 @@ def setting_problems(
         name = max(map(".".join, cluster.node_regions.items()), key=len, default="")
         if len(name) > limit:
             yield Problem(f"{key}.name_bytes_max", f"too small for the member name {name}")
+    if overrides.get("protocol_version") == 2 and cluster.definition.has_nomad_core:
+        text = "version 2 cannot carry the tags of a server; expected 3 to 5"
+        yield Problem(f"{key}.protocol_version", text)
     if address := overrides.get("advertise_addr"):
         try:
             IPv4Address(address)

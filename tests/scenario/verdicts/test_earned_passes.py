@@ -87,7 +87,7 @@ def test_unknown_check_says_what_the_run_did_not_wait_for():
     assert result.outcome == "unknown"
     assert result.checks[0].measured == (
         "membership stayed converged, but the run ended 1 s after its last step or fault, without"
-        " waiting for the member lists to settle; remove `duration`, or raise it"
+        " waiting for unreachable members to be marked failed; remove `duration`, or raise it"
     )
 
 

@@ -9,8 +9,8 @@ from typing import NamedTuple, cast
 
 import msgspec
 
-from swimnomad.base.redaction import REDACTED
 from swimnomad.errors import UsageError
+lazy from swimnomad.base.redaction import REDACTED
 
 HOST_NAME_MAX = 64
 """Length of the longest host name on Linux."""

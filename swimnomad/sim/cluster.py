@@ -30,9 +30,9 @@ from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import MessageType, PushPull
 from swimnomad.sim.collector import collected_rarely
-from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
+lazy from swimnomad.sim.converged import converge
 
 if TYPE_CHECKING:
     from swimnomad.sim.servers.disk import Disk

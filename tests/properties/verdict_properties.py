@@ -241,6 +241,8 @@ def outage(trial):
     if not (draft.accept(steps=[*traffic, step]) or draft.accept(steps=[step])):
         return
     words = [word for word in CHECKS if word not in NOT_AVAILABILITY]
+    if trial.scenario.cluster.agent_values["heartbeat_timeout"] > OUTAGE_LENGTH / 2:
+        words.remove("unhealthy-entries")  # No entry would be old enough.
     candidates = []
     for word in words:
         covers_run = nodes_return and CHECKS[word].KIND == "count"

@@ -22,11 +22,11 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config import blocks
 from swimnomad.nomad.config.addresses import first_private_address, is_unspecified, split_advertise
-from swimnomad.nomad.config.origins import check_origin
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.protocol.gossip_settings import check_for_agents, given_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
+lazy from swimnomad.nomad.config.origins import check_origin
 
 Service = Literal["http", "rpc", "serf"]
 """The services that an agent listens on."""

@@ -11,10 +11,10 @@ from swimnomad.base.names import Address, Redacted, Value
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.addresses import is_ip, split_advertise
-from swimnomad.nomad.config.ciphers import CIPHER_SUITES, TLS_VERSIONS, split_suites
 from swimnomad.nomad.config.keys import KeyKind
 from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.gossip_settings import SettingsGiven
+lazy from swimnomad.nomad.config.ciphers import CIPHER_SUITES, TLS_VERSIONS, split_suites
 
 SERF_RPC_PORT = 7373
 """Default RPC port of the `serf` CLI."""

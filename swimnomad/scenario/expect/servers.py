@@ -20,7 +20,6 @@ from swimnomad.scenario.facts.history import (
     TokenAnswer,
     TokenRequest,
 )
-from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Targets
@@ -37,6 +36,7 @@ from swimnomad.scenario.steps.base.check_context import (
 from swimnomad.scenario.steps.base.step_context import leading
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
+lazy from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 
 LOOK_INTERVAL = 0.1
 RECONCILE_TIME = 0.1

@@ -29,9 +29,9 @@ from swimnomad.scenario.facts.messages import (
 )
 from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.nodes import AllStarted, NodeTable, ProcessChanged
-from swimnomad.scenario.facts.tally import Tally
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
+lazy from swimnomad.scenario.facts.tally import Tally
 
 LossReason = Literal["too-old", "restart", "merged", "not-arrived", "unknown"]
 _REASONS: Mapping[LossReason, str] = {

@@ -18,11 +18,11 @@ from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.nomad import NOMAD
-from swimnomad.scenario.files.outside import outside, unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.validate_names import duplicate_problems, keyed_names
+lazy from swimnomad.scenario.files.outside import outside, unquoted_outside
 
 if TYPE_CHECKING:
     from swimnomad.products.configuration.settings import ProductConfig

@@ -29,7 +29,6 @@ from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
-from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.programs import with_default_timings
 from swimnomad.scenario.files.reading import Reader, parse_or, show
 from swimnomad.scenario.files.role_names import with_role_names
@@ -48,6 +47,7 @@ from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.model_limits import MEMBERS_MAX
+lazy from swimnomad.scenario.files.outside import outside
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness

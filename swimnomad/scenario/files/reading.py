@@ -27,14 +27,12 @@ import yaml
 
 from swimnomad.base.faults import QUANTILES_MAX, Bandwidth, Latency
 from swimnomad.base.names import Value
-from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
 from swimnomad.errors import KeyringError, UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.product import Product
-from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.shipped import library_folder
@@ -51,6 +49,8 @@ from swimnomad.scenario.spec.units import (
     parse_signed,
     parse_size,
 )
+lazy from swimnomad.base.redaction import redact
+lazy from swimnomad.protocol.gossip_keys import decode_key
 
 if typing.TYPE_CHECKING:
     from swimnomad.scenario.files.traces import Traces

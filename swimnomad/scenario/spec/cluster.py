@@ -16,7 +16,6 @@ from swimnomad.products.catalog import product_named
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
 from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
@@ -33,6 +32,7 @@ from swimnomad.scenario.spec.quantities import (
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
+lazy from swimnomad.protocol.gossip_keys import decode_key
 
 if TYPE_CHECKING:
     from swimnomad.scenario.spec.groups import Assignment, Wanted

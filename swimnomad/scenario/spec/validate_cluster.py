@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 
-from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import (
     DSKIT_TYPES,
@@ -35,6 +34,7 @@ from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.spec.validate_names import initial_name_problems
 from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
+lazy from swimnomad.base.cpu_quotas import SHARE_MIN
 
 _POSITIVE = ("graceful_timeout", "heartbeat_period", "heartbeat_timeout")
 

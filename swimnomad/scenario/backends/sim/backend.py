@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
@@ -53,6 +52,7 @@ from swimnomad.sim.rest import Part
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
+lazy from swimnomad.base.cpu_quotas import quota_of
 
 if TYPE_CHECKING:
     from swimnomad.journal.writer import OnLines

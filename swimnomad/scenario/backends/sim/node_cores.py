@@ -18,7 +18,6 @@ from swimnomad.products.program import Program
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
@@ -29,6 +28,7 @@ from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_setti
 from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.tcp_packets import FRAME_BYTES
 from swimnomad.sim.traffic import Traffic
+lazy from swimnomad.protocol.serf.plain import PlainNode
 
 TWIN_MARK = "+twin"
 """Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""

@@ -18,7 +18,6 @@ from swimnomad.scenario.facts.steps import NothingDone, RoundDone
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.limits import exceeded_limit
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
@@ -32,6 +31,7 @@ from swimnomad.scenario.steps.base.backend import (
     RaftAccess,
     ability,
 )
+lazy from swimnomad.scenario.spec.limits import exceeded_limit
 
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3

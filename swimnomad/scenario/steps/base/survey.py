@@ -8,10 +8,10 @@ from itertools import chain
 from swimnomad.base.names import OUTSIDE
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
-from swimnomad.scenario.spec.limits import exceeded_limit
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_random, matching
 from swimnomad.scenario.steps.base.step_traits import StepTraits
+lazy from swimnomad.scenario.spec.limits import exceeded_limit
 
 
 class Survey:

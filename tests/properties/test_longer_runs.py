@@ -25,6 +25,7 @@ from tests.properties.schema_scenarios import random_draft
 from tests.properties.verdict_properties import (
     NOT_AVAILABILITY,
     REPAIRABLE,
+    ApplicationFailed,
     Finding,
     Trial,
     properties_for,
@@ -47,6 +48,9 @@ def search(draft, seed, cpu_seconds, counts):
     except OverBudget:
         counts["over budget"] += 1
         return
+    except ApplicationFailed:
+        counts["ended by an exception in the application"] += 1
+        return
     except OperationError as error:
         if "was not ready" not in str(error):
             raise
@@ -59,6 +63,8 @@ def search(draft, seed, cpu_seconds, counts):
             yield from check_property(trial)
         except OverBudget:
             counts[f"over budget only in {check_property.__name__}"] += 1
+        except ApplicationFailed:
+            counts[f"ended by the application only in {check_property.__name__}"] += 1
 
 
 @pytest.mark.long

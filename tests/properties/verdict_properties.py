@@ -65,12 +65,17 @@ class Finding(NamedTuple):
     variant: dict
 
 
+class ApplicationFailed(Exception):
+    """An exception in the application has ended a run before its checks were decided."""
+
+
 class Trial:
     """The run of a scenario.
 
     Raises:
         OverBudget: If the run takes more than `cpu_seconds`.
         OperationError: If the cluster does not become ready.
+        ApplicationFailed: If the application cannot run with the scenario's settings.
     """
 
     def __init__(self, draft, seed, cpu_seconds):
@@ -84,6 +89,8 @@ class Trial:
         except Exception as error:
             error.add_note(f"while running {json.dumps(self.document)}")
             raise
+        if any(check.name == "app" and not check.passed for check in self.result.checks):
+            raise ApplicationFailed
         self.length = self.result.cluster_seconds
         self.checks = [check for check in self.result.checks if check.name in CHECKS]
         assert [check.name for check in self.checks] == [one.word for one in self.scenario.expect]

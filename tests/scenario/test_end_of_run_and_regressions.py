@@ -108,6 +108,11 @@ def test_name_limit_below_the_node_names_is_rejected_when_loading():
         load_text("cluster: {overrides: {name_bytes_max: 4}}")
 
 
+def test_serf_protocol_without_tags_is_rejected_for_servers():
+    with pytest.raises(ConfigError, match="version 2 cannot carry the tags of a server"):
+        load_text("cluster: {overrides: {protocol_version: 2}}")
+
+
 def test_corrupted_names_are_escaped_in_logs():
     sim = Simulation(2, product="memberlist")
     sim.corrupt(rate="100%")

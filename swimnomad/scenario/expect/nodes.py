@@ -15,6 +15,7 @@ from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
+from swimnomad.sim.rest import HORIZON
 
 NEVER_DUE = "a fault or a lossy network lasted until the end; give it an end"
 """Why the invariants about an undisturbed cluster could not be evaluated, with the remedy."""
@@ -33,6 +34,12 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
         """Evaluate the check against the current count."""
         count = self.scene.facts.messages.error_count - self.scene.before.errors
         return Judgement(not count, count + self.scene.count_observers())
+
+    def time_to_decide(self) -> float:
+        """Return the time until each kind of routine message has been sent once."""
+        scene = self.scene
+        period = min(max(part.period for part in scene.backend.parts), HORIZON)
+        return max(scene.start + period - scene.backend.now, 0.0) if self.judge().holds else 0.0
 
     def measured(self) -> str:
         """Return the number of errors, and the first few."""

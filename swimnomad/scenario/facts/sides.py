@@ -11,7 +11,8 @@ from swimnomad.scenario.facts.node_set import NodeSet
 def sides_of(facts: Facts) -> list[NodeSet] | None:
     """Return the groups of running nodes that reach each other.
 
-    Return None for a partial partition, in which a node still reaches both sides.
+    Return None if the cuts form no such groups: a node still reaches both sides, or a cut has
+    several nodes on both of its sides.
     """
     nodes, cuts = facts.nodes, facts.faults.active_cuts()
     if not cuts and not nodes.labels:
@@ -27,6 +28,8 @@ def sides_of(facts: Facts) -> list[NodeSet] | None:
         is_cut = one != other and any(cut.separates(one, other) for cut in cuts)
         return not (is_cut or nodes.is_apart(one, other))
 
+    if not all(is_linked(names[0], names[-1]) for names in classes.values()):
+        return None
     reached = {one: tuple(other for other in by_first if is_linked(one, other)) for one in by_first}
     if any(reached[other] != firsts for firsts in reached.values() for other in firsts):
         return None

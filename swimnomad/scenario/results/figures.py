@@ -40,7 +40,7 @@ def figures_of(
         passed=True,
         checks=(),
         wall_seconds=0.0,
-        cluster_seconds=round(now - scenario.settle, 6),
+        cluster_seconds=round(max(now - scenario.settle, 0.0), 6),
         nodes=facts.nodes.peak_count,
         journal_sha256=None,
         detection=detection_of(facts.detection.delay_counts),

@@ -202,7 +202,7 @@ class MtuTraffic(Value, frozen=True):
 
 
 class SkippedTime(Value, frozen=True):
-    """The idle time that a run with `skip-idle` skipped. Traffic in that time is computed.
+    """The idle time that a run has skipped. Traffic in that time is computed.
 
     `reason` says why nothing was skipped, and is null otherwise. `expected_missed` is a high
     estimate of the suspicions and elections that packet loss would have caused in that time.
@@ -314,7 +314,7 @@ class Result(Value, frozen=True):
         write_outage_s: The longest of the `write_outages`; null if no client wrote.
         failed_members: Members that a running node lists as failed at the end.
         mtu: One entry for each MTU in the `network` section.
-        skipped: Null without `skip-idle`.
+        skipped: Null without `skip-idle`, unless the run skipped a long wait at its end.
         settings: Every setting that differs from the product's default, under the product's name
             for it; null without a product.
         clients_down: Nomad clients that were marked down at least once; null without clients.

@@ -50,7 +50,9 @@ def of_period(
     if result.passed and (gap := check.first_gap()):
         return result.as_unknown(printable(f"{gap.text}; repeat the run"))
     if result.passed and is_always and not evidence.has_changed:
-        return replace(result, measured=printable(check.measured_throughout()))
+        result = replace(result, measured=printable(check.measured_throughout()))
+    if result.passed and check.scene.facts.samples.aspects.intersection(check.READS):
+        return with_remark(result, "the time between samples was not observed")
     if result.outcome != "failed" or not is_always:
         return result
     time = show_seconds(now if judgement.broken is None else judgement.broken)

@@ -300,7 +300,8 @@ class Checker(CheckInputs):
         """Finalize the remaining checks. See `at_the_end` for the arguments."""
         for judge in self._judges:
             result = await self._result_at_the_end(judge, rest, remedy)
-            if not (is_set_up or result.passed):  # It would repeat the step's failure.
+            is_violation = judge.check is not None and judge.check.is_final(has_passed=False)
+            if not (is_set_up or result.passed or is_violation):  # It repeats the step's failure.
                 result = result.as_unknown(NOT_SET_UP)
             self._finalize(judge, result)
 

@@ -49,7 +49,7 @@ def at_the_end(
         return with_remark(result, f"{observed} with {disturbance.noun}")
     if remaining := rest.remaining(check, has_passed=result.passed):
         return with_remark(result, f"{observed}, without waiting longer for {remaining[0].text}")
-    return with_remark(result, observed) if check.IS_AVERAGE else result
+    return with_remark(result, observed) if check.IS_AVERAGE or check.time_to_decide() else result
 
 
 def _doubt(check: CheckKind, rest: Rest, trend: Trend, remedy: str) -> str:

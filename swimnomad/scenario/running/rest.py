@@ -103,7 +103,8 @@ class Rest:
                 if fault.kind.word not in (NETWORK_LOSS.word, NETWORK_STALL.word):
                     yield Disturbance(_noun(fault), fault.start, fault.links is not None)
             elif self._calm.sides is None:
-                yield Disturbance("a partial partition", fault.start, blocks_links=True)
+                noun = "a partial partition" if fault.kind.word == "partition" else _noun(fault)
+                yield Disturbance(noun, fault.start, blocks_links=True)
         for step in self._first_executions:
             if self._scenario.duration and step.args.recurs_until_the_end:
                 yield Disturbance("recurring faults", step.time)

@@ -85,3 +85,19 @@ def test_summary_limits_its_claim_to_the_samples(aspect, claim):
     summary = text_of(run_with_samples(aspect, "nodes: 3, raft: true, start: ready")).lower()
     assert f"{claim} in the samples" in summary
     assert summary.count("in the samples") == 1
+
+
+@pytest.mark.parametrize(
+    ("aspect", "check"),
+    [
+        ("views", "flaps: 0"),
+        ("views", "converged: true, always: true"),
+        ("raft", "leader-changes: 0"),
+    ],
+)
+def test_check_of_a_period_limits_its_claim_to_the_samples(aspect, check):
+    checks = [check, "converged: true, at: 3s"]
+    result = run_with_samples(aspect, "nodes: 3, raft: true, start: ready", expect=checks)
+    period, moment = result.checks
+    assert "; the time between samples was not observed" in period.measured
+    assert "samples" not in moment.measured

@@ -124,14 +124,18 @@ class DutyNode:
         return self._leads
 
     def has_peers_to_change(self) -> bool:
-        """Return whether a sweep or Autopilot would change the peers of this leader."""
+        """Return whether a sweep or Autopilot would add or remove a peer of this leader."""
         view = Moment(self._view)
         cleanup = clean_up(self._view, self._config, removes_unknown=self._removes_unknown)
-        non_voters = [peer for peer in view.peers if not peer.is_voter]
         return bool(cleanup.force_leave or cleanup.remove) or any(
-            isinstance(next_step(server, view), Step) or _awaits_promotion(server, non_voters)
-            for server in view.servers.values()
+            isinstance(next_step(server, view), Step) for server in view.servers.values()
         )
+
+    def has_peer_to_promote(self) -> bool:
+        """Return whether Autopilot would give a vote to a peer of this leader, once it is stable."""
+        view = Moment(self._view)
+        non_voters = [peer for peer in view.peers if not peer.is_voter]
+        return any(_awaits_promotion(server, non_voters) for server in view.servers.values())
 
     def health(self) -> RegionHealth:
         """Return the health of the region's servers. The result is empty on a follower."""

@@ -44,9 +44,9 @@ class RaftPart(Part):
                 followers = (one for one in servers if one.leader == leader.address)
                 if lag := sum(leader.node.log.last_index - one.applied_index for one in followers):
                     yield Unrest("the Raft log to be applied", patience, abs(lag))
-                if leader.duties.node.has_peers_to_change():
+                if sign := _peer_change(leader, servers):
                     patience += leader.settings.autopilot.server_stabilization_time
-                    yield Unrest("the Raft peers to change", patience, sign=Sign.STATUS)
+                    yield Unrest("the Raft peers to change", patience, sign=sign)
 
     def regions(self, calm: Calm) -> Iterator[list[SimServer]]:
         """Yield the running servers of each region that reach each other."""
@@ -85,6 +85,18 @@ def _reaction_time(server: SimServer) -> float:
     config = server.node.config
     election = election_time_max(config.heartbeat_timeout, config.election_timeout)
     return election + SWEEP_INTERVAL + AUTOPILOT_INTERVAL
+
+
+def _peer_change(leader: SimServer, servers: Sequence[SimServer]) -> Sign | None:
+    """Return what the next change of a leader's peers means for the checks, if there is one."""
+    if leader.duties.node.has_peers_to_change():
+        return Sign.STATUS
+    if not leader.duties.node.has_peer_to_promote():
+        return None
+    # No check counts votes, but a further voter can allow Autopilot to remove a dead peer.
+    addresses = {server.address for server in servers}
+    are_reachable = all(peer.address in addresses for peer in leader.configuration)
+    return Sign.HARMLESS if are_reachable else Sign.STATUS
 
 
 def _has_peer(leader: SimServer, server: SimServer) -> bool:

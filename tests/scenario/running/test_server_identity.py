@@ -90,12 +90,12 @@ def test_simulated_nomad_removes_an_upgraded_server_and_adds_it_again():
     assert simulate(f"{THREE}, product: nomad, raft-protocol: 2", rolling, "recover: ") == ({}, 2)
 
 
-@pytest.mark.parametrize("migrates", [True, False])
-def test_migration_lets_all_servers_change_protocol_and_address_at_once(migrates):
+@pytest.mark.parametrize(("migrates", "limit"), [(True, "90s"), (False, "3m")])
+def test_migration_lets_all_servers_change_protocol_and_address_at_once(migrates, limit):
     failed, _ = simulate(
         f"{OLD}, overrides: {{migrate_raft_ids: {migrates}}}",
         f"after: 3s, restart: {{target: '*', address: new, {UPGRADE}}}",
-        "recover: 90s",
+        f"recover: {limit}",
     )
     assert list(failed) == ([] if migrates else ["step 2 (recover)"])
 

@@ -18,7 +18,7 @@ from swimnomad.base.outputs import check_outputs
 from swimnomad.base.prose import plural
 from swimnomad.cli.common.attaching import echo_notes, like_option, read_like
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
-from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.common.options import is_given, option, option_reader, positive_seconds
 from swimnomad.cli.simulate.engine_options import (
     cache_option,
     engine_options,
@@ -48,6 +48,11 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.sweep import Sweep
 
 SEEDS = "1..20"
+LIMIT_SEEDS = range(1, 10_001)
+"""The default seeds with `--limit`. A search uses only as many as it needs."""
+LIMIT_RUNS_PER_END = 50
+"""The typical number of runs of a search, divided between the ends of its range for estimates."""
+TIME = "5m"
 CONFIRM_MIN_RUNS = 100
 """Minimum number of uncached runs that triggers a confirmation prompt."""
 FIRST_RESULTS_MAX = 50
@@ -79,10 +84,24 @@ def _parse_limit(text: str) -> Range:
     "span",
     callback=_parse_limit,
     metavar="KEY=LOW..HIGH",
-    help="Find the value of a scenario key at which the checks stop passing, such as"
+    help="Find the value of a scenario key up to which 95% of the runs pass, such as"
     " steps[0].pause.for=1s..2m. With --set, find it for every combination.",
 )
-@seeds_option(default=SEEDS, show_default=True)
+@option(
+    "--time",
+    "time_limit",
+    default=TIME,
+    show_default=True,
+    callback=positive_seconds,
+    metavar="TIME",
+    help="Time limit for the search of --limit.",
+)
+@seeds_option(
+    default=SEEDS,
+    show_default=True,
+    help="Run every seed from A to B. With --limit, use as many of them as needed; the default is"
+    f" then 1..{LIMIT_SEEDS[-1]}.",
+)
 @like_option
 @simulator_option
 @skip_idle_option
@@ -112,6 +131,7 @@ def command(
     file: ScenarioFile,
     settings: tuple[Setting, ...],
     span: Range | None,
+    time_limit: float,
     seeds: range,
     like: str | None,
     on: str,
@@ -136,8 +156,9 @@ def command(
     table shows the median and the worst run for times, means for counts, and 95% confidence
     intervals.
 
-    With --limit, the sweep bisects a range, and then uses more seeds only near the boundary. It
-    gives a 95% confidence interval for the value at which half of the runs pass.
+    With --limit, the sweep bisects a range, and then runs new seeds at the last value that passed.
+    It steps back if too many fail, until it has proved that 95% of the runs pass. If --time is
+    reached first, it states the fraction that it has proved.
 
     Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
     extended runs only what is missing.
@@ -148,6 +169,7 @@ def command(
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
     from swimnomad.scenario.forecast import speed_hints
+    from swimnomad.scenario.spec.units import write_duration
     from swimnomad.tools.sweep.grid import choose_grid
     from swimnomad.tools.sweep.limit.runs import LimitSweep
     from swimnomad.tools.sweep.limit.text import limit_table
@@ -157,6 +179,11 @@ def command(
         raise click.UsageError("expected --set KEY=VALUE,... or --limit KEY=LOW..HIGH")
     if span is not None and any(setting.key == span.key for setting in settings):
         raise click.UsageError(f"{span.key} cannot be given to both --set and --limit")
+    context = click.get_current_context()
+    if span is None and is_given(context, "time_limit"):
+        raise click.UsageError("--time requires --limit KEY=LOW..HIGH")
+    if span is not None and not is_given(context, "seeds"):
+        seeds = LIMIT_SEEDS
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
@@ -171,15 +198,18 @@ def command(
         if app:
             grid.adapt = programs.apply
         store = open_store(cache_dir, "sweep")
-        sweep = Sweep(grid, seeds, store, "" if allow_commands or app else "add --allow-commands")
-        search = LimitSweep(sweep, span) if span else None
+        remedy = "" if allow_commands or app else "add --allow-commands"
+        # A search has a table of its own, so this one needs no cell for each seed.
+        sweep = Sweep(grid, seeds[:1] if span else seeds, store, remedy)
+        search = LimitSweep(sweep, span, seeds) if span else None
     fix_hash_seed(sweep.scenarios, inputs)
     check_outputs(inputs, files.outputs)
     echo_notes(max(sweep.scenarios, key=lambda scenario: len(scenario.notes)))
     echo_model_limits(sweep.scenarios)
     if which:
         click.echo(which, err=True)
-    for hint in speed_hints(sweep.scenarios, len(seeds)) if grid.on == "sim" else ():
+    runs_each = min(len(seeds), LIMIT_RUNS_PER_END) if span else len(seeds)
+    for hint in speed_hints(sweep.scenarios, runs_each) if grid.on == "sim" else ():
         click.echo(hint, err=True)
     if report is not None:
         index = report_file(report / INDEX, OVERVIEW_PAGE)
@@ -191,7 +221,7 @@ def command(
                 is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
             else:
                 with _blaming_limit(span):
-                    is_complete = _search(search, engine, sweep.store)
+                    is_complete = _search(search, engine, sweep.store, time_limit)
     finally:  # Write even if a run crashed: the other results are still useful.
         limits = limit_table(search) if search else None
         files.write(search.outcomes() if search else sweep.outcomes, unwritten, limits)
@@ -204,6 +234,7 @@ def command(
         for setting in settings:
             words += ["--set", setting.argument]
         words += ["--limit", span.argument] if span else []
+        words += ["--time", write_duration(time_limit)] if is_given(context, "time_limit") else []
         with unwritten.deferred(report):
             if search is not None and limits is not None:
                 page = write_limit_report(report, search, limits, shlex.join(words))
@@ -238,8 +269,8 @@ def _announce(index: Path | None, *, open_browser: bool) -> None:
             open_page(index)
 
 
-def _search(search: LimitSweep, engine: Engine, store: RunStore | None) -> bool:
-    """Execute the runs of `--limit`, and return whether all searches have ended."""
+def _search(search: LimitSweep, engine: Engine, store: RunStore | None, time_limit: float) -> bool:
+    """Execute the runs of `--limit`, and return whether they were not interrupted."""
     from swimnomad.cli.simulate.batch_progress import SLOW_SECONDS, batch_progress
     from swimnomad.tools.engines import JobCrashed
 
@@ -253,7 +284,7 @@ def _search(search: LimitSweep, engine: Engine, store: RunStore | None) -> bool:
         # The number of runs is not known in advance, so the display is that of a single run.
         with (
             batch_progress(1, lambda: f"searching: {status()}") as progress,
-            closing(search.run(engine)) as results,
+            closing(search.run(engine, time_limit)) as results,
         ):
             for values, result in results:
                 line = f"{values}, seed {result.seed}: {result.outcome}"

@@ -14,6 +14,9 @@ Counts of rare events use the mean over runs, with a Poisson interval (Byar's ap
 Overdispersed counts are first divided by their variance-to-mean ratio, so three false positives in
 one run count as about one event. With no events, the upper bound follows from the number of runs.
 
+A search that stops when it has seen enough uses a likelihood ratio instead, as in Wald's sequential
+test. By Ville's inequality, its bound is valid at whichever run the search stops.
+
 Comparisons are paired by seed and use the exact sign test, ignoring ties.
 
 Sources: E. B. Wilson, JASA 1927; H. A. David, Order Statistics, §7.1; N. E. Breslow, N. E. Day,
@@ -26,6 +29,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
+from statistics import fmean
 
 from swimnomad.base.names import Value
 
@@ -36,6 +40,9 @@ SIGNS_MIN = math.ceil(math.log2(2 / (1 - CONFIDENCE)))
 """Minimum number of seeds with which the sign test can confirm a difference."""
 EXACT_SIGNS_MAX = 1000
 """Maximum number of seeds for the exact sign test; above it, a normal approximation is used."""
+RELIABLE_RATES = (0.97, 0.995)
+"""The pass rates for which `sequential_lower_bound` is tuned. The higher one makes it rise quickly
+if no run fails, and the lower one lets it rise although some do."""
 BISECTION_STEPS = 60
 """Number of bisection steps, enough to exhaust the precision of a float."""
 
@@ -146,6 +153,31 @@ def upper_bound(happened: int, count: int, confidence: float) -> float:
         return at_most < 1 - confidence
 
     return _bisect(is_too_high, 1.0)
+
+
+def log_likelihood_ratio(passed: int, failed: int, rate: float) -> float:
+    """Return the logarithm of how much better `RELIABLE_RATES` explain the runs than `rate`."""
+    ratios = [
+        passed * math.log(reliable / rate) + failed * math.log((1 - reliable) / (1 - rate))
+        for reliable in RELIABLE_RATES
+    ]
+    largest = max(ratios)  # It is factored out, because the ratios themselves can overflow.
+    return largest + math.log(fmean(math.exp(ratio - largest) for ratio in ratios))
+
+
+@lru_cache(maxsize=65536)  # a search asks after each of its runs
+def sequential_lower_bound(passed: int, failed: int, error: float) -> float:
+    """Return a lower bound for a pass rate that may be read after every run.
+
+    The probability that the bound ever exceeds the true rate is at most `error`.
+    """
+    if not passed:
+        return 0.0
+
+    def is_plausible(rate: float) -> bool:
+        return log_likelihood_ratio(passed, failed, rate) < -math.log(error)
+
+    return _bisect(is_plausible, min(passed / (passed + failed), max(RELIABLE_RATES)))
 
 
 @cache

@@ -41,8 +41,10 @@ def limit(capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     swimnomad = CommandLine(capsys, monkeypatch)
 
-    def run(span, *words, text=BURST):
+    def run(span, *words, text=BURST, seeds="1..20"):
+        """Search with few seeds, which is quick but proves only 79%. None selects the default."""
         Path("lab.yaml").write_text(text)
+        words = ("--seeds", seeds, *words) if seeds else words
         return swimnomad("sweep", "lab.yaml", "--limit", span, "--jobs", "1", *words)
 
     return run
@@ -52,13 +54,54 @@ def sentences(done):
     return " ".join(done.out.split())
 
 
-def test_limit_is_given_with_its_margin_check_and_interval(limit):
-    done = limit(f"{COUNT}=1..40")
+@pytest.mark.slow
+def test_limit_is_given_with_its_proof_margin_and_check(limit):
+    done = limit(f"{COUNT}=1..40", seeds=None)
     assert done.status == 0
     text = sentences(done)
-    assert text.startswith("The checks pass up to count=20, which is 5 times the file's 4.")
+    assert text.startswith(
+        "At least 95% of the runs pass up to count=20, which is 5 times the file's 4. This has 95%"
+        " confidence: 93 of 93 new seeds passed at 20. At 22, 0 of 2 runs passed."
+    )
     assert "The first check to fail is `queues`. At 22 with seed" in text
-    assert "95% confidence, the value at which half of the runs pass is between 20 and 22" in text
+
+
+def test_headline_states_the_lower_rate_that_few_seeds_prove(limit):
+    done = limit(f"{COUNT}=1..40")
+    assert sentences(done).startswith("At least 79% of the runs pass up to count=20,")
+    assert "The seeds ran out before a pass rate of 95% was proved." in sentences(done)
+    (found,) = limit(f"{COUNT}=1..40", "--json", "-").json()["limits"]
+    assert (found["pass_rate"], found["stopped_by"]) == (0.79, "seeds")
+    assert found["proof"] == {"seeds": 17, "passed": 17}
+
+
+def test_search_that_reaches_its_time_limit_continues_when_repeated(limit):
+    def repeat(*words):
+        return limit(f"{COUNT}=20..21", "--time", "1us", *words, seeds=None)
+
+    first = repeat()
+    assert first.status == 1
+    assert sentences(first).startswith(
+        "The limit of count is unconfirmed. The time limit was reached after 1 run at 1 value."
+    )
+    found = [repeat("--json", "-").json()["limits"][0] for _ in range(12)]
+    assert {one["stopped_by"] for one in found} == {"time"}
+    assert (found[0]["status"], found[-1]["status"]) == ("unconfirmed", "limit")
+    assert found[-2]["pass_rate"] < found[-1]["pass_rate"] < 0.95
+
+
+@pytest.mark.slow
+def test_range_that_passes_with_only_some_seeds_is_unconfirmed(limit):
+    text = """\
+cluster: {product: memberlist, nodes: 3, start: converged}
+network: {bandwidth: 1Mbit}
+steps: [broadcast: {size: 1kB, count: 5}]
+expect: [{delivered: 100%, within: 1s}]
+"""
+    done = limit("network.bandwidth=10kbit..10Mbit", "--json", "-", text=text, seeds=None)
+    (found,) = done.json()["limits"]
+    assert (done.status, found["status"], found["passing"]) == (1, "unconfirmed", None)
+    assert 0 < found["tried"][-1]["passed"] < found["tried"][-1]["runs"]
 
 
 def test_lower_limit_that_the_file_violates(limit):
@@ -77,7 +120,7 @@ def test_each_setting_gets_a_limit_with_its_cost(limit):
     assert (low["passing"], low["failing"], low["margin"]) == ("6", "7", 1.5)
     assert (high["passing"], high["settings"]) == ("12", {"expect[0].queues.events": "12"})
     assert 0 < low["bytes_per_node_second"] < high["bytes_per_node_second"]
-    assert "events limit interval margin check bytes CPU 6 ≤ 6 6 … 7 1.5× queues" in sentences(
+    assert "events limit proved margin check bytes CPU 6 ≤ 6 79% 1.5× queues" in sentences(
         limit(*words, text=text)
     )
 
@@ -91,9 +134,10 @@ def test_cpu_is_given_only_where_there_is_an_estimate(limit, product, has_estima
 @pytest.mark.parametrize(
     ("ends", "words", "status", "start"),
     [
-        ("1..5", (), 0, "The checks pass over the whole range of count, from 1 to 5."),
+        ("1..5", (), 0, "At least 79% of the runs pass over the whole range of count, from 1 to 5"),
         ("30..35", (), 1, "The checks fail over the whole range of count, from 30 to 35: none"),
-        ("1..40", ("--seeds", "1..2"), 1, "No limit is confirmed for count"),
+        ("1..40", ("--seeds", "1..2"), 1, "The limit of count is unconfirmed. The seeds ran out"),
+        ("30..35", ("--seeds", "1..3"), 1, "The limit of count is unconfirmed. The seeds ran out"),
     ],
 )
 def test_range_without_a_limit(limit, ends, words, status, start):
@@ -110,7 +154,7 @@ def test_unknown_checks_give_no_limit(limit):
 
 
 @pytest.mark.slow
-def test_unknown_values_before_the_first_failure_widen_the_interval(limit):
+def test_unknown_values_before_the_first_failure_are_named(limit):
     text = """\
 cluster: {nodes: 3, product: memberlist, start: converged}
 steps: [broadcast: {rate: 2, size: 1000B, for: 20s}]
@@ -135,7 +179,8 @@ expect: [{detected: , within: 12s}, {load: {messages-per-second: 8}, at: 2s}]
 
 @pytest.mark.slow
 def test_margin_of_an_omitted_gossip_setting_is_over_its_default(limit):
-    done = limit("cluster.overrides.probe_interval=100ms..5s", "--json", "-", text=PAUSE)
+    span = "cluster.overrides.probe_interval=100ms..5s"
+    done = limit(span, "--json", "-", text=PAUSE, seeds="1..60")
     (found,) = done.json()["limits"]
     assert (found["own"], found["passes_at"]) == ("1s", "high")
 
@@ -143,7 +188,7 @@ def test_margin_of_an_omitted_gossip_setting_is_over_its_default(limit):
 @pytest.mark.slow
 def test_model_finds_the_same_sharp_limit(limit):
     done = limit(f"{COUNT}=10..30", "--on", "model")
-    assert sentences(done).startswith("The checks pass up to count=20,")
+    assert sentences(done).startswith("At least 79% of the runs pass up to count=20,")
     assert sentences(done).endswith("were not run.")
 
 
@@ -177,7 +222,7 @@ def test_number_of_workers_does_not_affect_the_answer(tmp_path):
     (path := tmp_path / "pause.yaml").write_text(PAUSE)
     span, tables, runs = parse_range("steps[0].pause.for=1s..30s"), [], []
     for workers in (1, 8):
-        search = LimitSweep(Sweep(Grid(path, [span.ends]), range(1, 21)), span)
+        search = LimitSweep(Sweep(Grid(path, [span.ends]), range(1)), span, range(1, 21))
         engine = CountingEngine()
         engine.workers = workers
         runs.append(len(list(search.run(engine))))
@@ -204,7 +249,6 @@ def test_report_charts_the_deciding_figure_and_files_can_be_replaced(limit):
         ("steps[0].pause.for=1..9", (), PAUSE, "--limit steps[0].pause.for: expected a duration"),
         (f"{COUNT}=1..9", ("--set", "nodes=2"), BURST, "--set nodes: unknown key"),
         (f"{COUNT}=1..9", ("--set", f"{COUNT}=2"), BURST, "both --set and --limit"),
-        (f"{COUNT}=1..9", ("--seeds", "1..1001"), BURST, "at most 1,000 seeds"),
         ("cluster.nodes=2..9", (), "cluster: {nodes: 2}\nduration: 1s", "--limit needs checks"),
     ],
 )
@@ -212,6 +256,13 @@ def test_invalid_usage_is_rejected(limit, span, words, text, error):
     done = limit(span, *words, text=text)
     assert done.status == 2
     assert error in done.err
+
+
+def test_time_requires_limit(capsys, monkeypatch):
+    words = ("sweep", "kill-one", "--set", "cluster.nodes=3,4", "--time", "1m")
+    done = CommandLine(capsys, monkeypatch)(*words)
+    assert done.status == 2
+    assert "--time requires --limit" in done.err
 
 
 def test_measures_of_every_check_exist():

@@ -4,41 +4,48 @@ from __future__ import annotations
 
 import math
 import random
+from contextlib import suppress
 from functools import cache
+from statistics import median
 
 import pytest
 
 from swimnomad.errors import UsageError
 from swimnomad.tools.batch.statistics import CONFIDENCE
-from swimnomad.tools.sweep.limit.search import STRIDE_MAX, Finding, Search
+from swimnomad.tools.sweep.limit.search import STRIDE_MAX, TARGET_RATE, Search
 from swimnomad.tools.sweep.limit.values import parse_range
 
-COUNT, SEEDS = 53, range(1, 21)
-TRIALS = 1000
+COUNT, SEEDS = 53, range(1, 10_001)
+TRIALS = 100
 OUTCOMES = {True: "passed", False: "failed", None: "unknown"}
 
 
-def search(passes, seeds=SEEDS, count=COUNT, *, checks_far_end=True):
+def search(passes, seeds=SEEDS, count=COUNT, *, checks_far_end=True, runs_max=math.inf):
     """Return the finding, and each distinct run. `passes` returns None for an unknown outcome."""
-    steps, runs = Search(count, seeds, checks_far_end=checks_far_end).steps(), {}
-    try:
-        position, wanted = next(steps)
-        while True:
+    searching, runs = Search(count, seeds, checks_far_end=checks_far_end), {}
+    steps = searching.steps()
+    position, wanted = next(steps)
+    with suppress(StopIteration):
+        while len(runs) < runs_max:
             run = position, wanted[0]
             if run not in runs:
                 runs[run] = passes(*run)
             position, wanted = steps.send(OUTCOMES[runs[run]])
-    except StopIteration as end:
-        return end.value, list(runs)
+    return searching.finding, list(runs)
+
+
+def bounds(finding):
+    return finding.shape, finding.passes_low, finding.passing, finding.failing
 
 
 @pytest.mark.parametrize("edge", range(1, COUNT))
 def test_sharp_limit_is_found_from_either_end(edge):
     upper, runs = search(lambda position, seed: position < edge)
     lower, _ = search(lambda position, seed: position >= edge)
-    assert upper == Finding("limit", True, edge - 1, edge)
-    assert lower == Finding("limit", False, edge, edge - 1)
-    assert len(runs) <= 27
+    assert bounds(upper) == ("limit", True, edge - 1, edge)
+    assert bounds(lower) == ("limit", False, edge, edge - 1)
+    assert upper.pass_rate >= TARGET_RATE
+    assert len(runs) <= 108
 
 
 def test_runs_stay_near_the_limit_unless_the_far_end_is_cheap():
@@ -57,16 +64,22 @@ def test_runs_stay_near_the_limit_unless_the_far_end_is_cheap():
         (lambda position, seed: not 20 < position < 30, "not-monotonic"),
         (lambda position, seed: (position, seed) != (8, 1), "passes"),
         (lambda position, seed: seed % 2 == 1, "unconfirmed"),
+        (lambda position, seed: position > 40 and seed % 5 == 0, "unconfirmed"),
     ],
 )
 def test_range_without_a_limit(passes, shape):
     assert search(passes)[0].shape == shape
 
 
-def test_unknown_values_next_to_the_limit_are_inside_the_interval():
-    finding, runs = search(lambda position, seed: None if 30 <= position < 33 else position < 30)
-    assert finding == Finding("limit", True, 29, 33)
-    assert len(runs) <= 27
+def test_range_fails_only_if_twenty_seeds_fail_at_both_ends():
+    _, runs = search(lambda position, seed: False)
+    assert {(end, seed) for end in (0, COUNT - 1) for seed in range(1, 21)} <= set(runs)
+    assert search(lambda position, seed: False, range(1, 20))[0].shape == "unconfirmed"
+
+
+def test_unknown_values_lie_between_the_limit_and_the_first_failure():
+    finding, _ = search(lambda position, seed: None if 30 <= position < 33 else position < 30)
+    assert bounds(finding) == ("limit", True, 29, 33)
 
 
 def test_search_for_a_failure_beyond_unknown_values_is_bounded():
@@ -75,19 +88,49 @@ def test_search_for_a_failure_beyond_unknown_values_is_bounded():
     assert max(position for position, _ in runs) <= 30 + STRIDE_MAX
 
 
-def test_unlucky_first_seed_only_widens_the_interval():
+def test_unlucky_first_seed_does_not_lower_the_limit():
     finding, _ = search(lambda position, seed: position < 30 and seed != 1)
-    assert finding.shape == "limit"
-    assert finding.passing < 30 <= finding.failing
+    assert bounds(finding) == ("limit", True, 29, 30)
 
 
-@pytest.mark.parametrize(("last", "shape"), [(1, "unconfirmed"), (8, "unconfirmed"), (9, "limit")])
-def test_interval_needs_nine_seeds(last, shape):
-    assert search(lambda position, seed: position < 30, range(1, last + 1))[0].shape == shape
+def test_end_at_which_the_first_seeds_fail_can_still_have_a_limit():
+    finding, _ = search(lambda position, seed: position == 0 and seed > 3)
+    assert bounds(finding) == ("limit", True, 0, 1)
+
+
+def test_low_end_that_only_seemed_to_pass_gives_a_lower_limit():
+    finding, _ = search(lambda position, seed: position >= 5 or seed <= 3)
+    assert (finding.shape, finding.passes_low) == ("limit", False)
+    assert finding.failing < 5 <= finding.passing
+
+
+def test_seeds_that_prove_a_value_were_not_run_at_another():
+    finding, runs = search(lambda position, seed: position < 20 or (position < 30 and seed % 4 > 0))
+    proving = [seed for position, seed in runs if position == finding.passing]
+    others = {seed for position, seed in runs if position != finding.passing}
+    assert finding.passing < 20
+    assert others.isdisjoint(proving[-finding.proof.seeds :])
+
+
+@pytest.mark.parametrize(
+    ("last", "rate"), [(1, None), (8, None), (9, 0.532), (20, 0.792), (96, 0.95)]
+)
+def test_proved_rate_grows_with_the_seeds(last, rate):
+    finding, _ = search(lambda position, seed: position < 30, range(1, last + 1))
+    assert finding.shape == ("limit" if rate else "unconfirmed")
+    assert finding.pass_rate == pytest.approx(rate, abs=0.001)
+
+
+def test_rare_failures_at_all_values_do_not_lower_the_limit():
+    finding, _ = search(lambda position, seed: position < 30 and seed % 40 != 10)
+    assert bounds(finding) == ("limit", True, 29, 30)
+    assert finding.pass_rate >= TARGET_RATE
+    assert finding.proof.passed < finding.proof.seeds
 
 
 def test_two_values_suffice():
-    assert search(lambda position, seed: position == 0, count=2)[0] == Finding("limit", True, 0, 1)
+    finding, _ = search(lambda position, seed: position == 0, count=2)
+    assert bounds(finding) == ("limit", True, 0, 1)
 
 
 def noisy(rng, pass_rate, *, shares_luck):
@@ -96,37 +139,44 @@ def noisy(rng, pass_rate, *, shares_luck):
     return lambda position, seed: luck(0 if shares_luck else position, seed) < pass_rate(position)
 
 
-def misses(finding, limit):
-    too_far = finding.passing is not None and finding.passing > limit
-    return too_far or (finding.failing is not None and finding.failing < limit)
+def claims_too_much(finding, pass_rate):
+    positions = [0, COUNT - 1] if finding.shape == "passes" else [finding.passing]
+    return finding.pass_rate is not None and min(map(pass_rate, positions)) < finding.pass_rate
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shares_luck", [False, True])
 @pytest.mark.parametrize("width", [0.3, 1, 3])
-def test_interval_covers_a_known_limit_as_often_as_it_claims(width, shares_luck):
-    rng, covered = random.Random(1), 0
+def test_limit_is_near_the_value_at_which_the_target_rate_passes(width, shares_luck):
+    rng, wrong, distances, lengths = random.Random(1), 0, [], []
     for _ in range(TRIALS):
-        limit = rng.uniform(22, 30)
+        middle = rng.uniform(22, 30)
 
-        def pass_rate(position, limit=limit):
-            return 1 / (1 + math.exp((position - limit) / width))
+        def pass_rate(position, middle=middle):
+            return 1 / (1 + math.exp((position - middle) / width))
 
-        finding, _ = search(noisy(rng, pass_rate, shares_luck=shares_luck))
-        covered += finding.shape == "limit" and not misses(finding, limit)
-    print(f"covered {covered} of {TRIALS}")
-    assert covered >= CONFIDENCE * TRIALS
+        finding, runs = search(noisy(rng, pass_rate, shares_luck=shares_luck))
+        assert finding.shape == "limit"
+        wrong += claims_too_much(finding, pass_rate)
+        distances.append(middle - width * math.log(19) - finding.passing)
+        lengths.append(len(runs))
+    print(f"{wrong} wrong; {median(distances):.1f} values short; {median(lengths):.0f} runs")
+    assert wrong <= (1 - CONFIDENCE) * TRIALS
+    assert median(distances) <= 1 + width
 
 
-@pytest.mark.parametrize("seeds", [SEEDS, range(1, 41)])
-def test_confidence_holds_if_many_values_pass_about_half_of_the_time(seeds):
+@pytest.mark.slow
+@pytest.mark.parametrize(("plateau", "runs_max"), [(0.949, 600), (0.9, 60), (0.8, 35), (0.5, 25)])
+def test_confidence_holds_if_many_values_are_just_below_the_claimed_rate(plateau, runs_max):
     def pass_rate(position):
-        return 1 if position < 5 else 0.501 if position < 26 else 0.499 if position < 48 else 0
+        return 1 if position < 5 else plateau if position < 48 else 0
 
-    rng = random.Random(1)
-    findings = [search(noisy(rng, pass_rate, shares_luck=False), seeds)[0] for _ in range(TRIALS)]
-    missed = sum(misses(finding, 25.5) for finding in findings)
-    print(f"missed {missed} of {TRIALS}")
-    assert missed <= (1 - CONFIDENCE) * TRIALS
+    rng, wrong = random.Random(1), 0
+    for _ in range(TRIALS):
+        finding, _ = search(noisy(rng, pass_rate, shares_luck=False), runs_max=runs_max)
+        wrong += claims_too_much(finding, pass_rate)
+    print(f"{wrong} wrong")
+    assert wrong <= (1 - CONFIDENCE) * TRIALS
 
 
 @pytest.mark.parametrize(

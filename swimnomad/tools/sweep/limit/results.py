@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 from statistics import median
@@ -14,9 +15,10 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER, TRAFFIC
 from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.limit.runs import LimitSweep, Question
-from swimnomad.tools.sweep.limit.search import Finding, Shape
+from swimnomad.tools.sweep.limit.search import UNCONFIRMED, Finding, Proof, Shape
 
 Status = Shape | Literal["unknown", "unfinished"]
+Shortage = Literal["time", "seeds"]
 
 
 class Tally(Value, frozen=True):
@@ -44,8 +46,12 @@ class Limit(Value, frozen=True):
     Attributes:
         settings: The value of each `--set`, by key.
         passes_at: The end of the range at which the checks pass; null unless that is one end.
-        passing: The confirmed value nearest to the limit at which most runs pass.
-        failing: The confirmed value nearest to the limit at which most runs do not pass.
+        passing: The limit: the value at which `pass_rate` is proved.
+        failing: The nearest value beyond it at which a run failed, or else was unknown.
+        pass_rate: The proved lower bound of the fraction of runs that pass at `passing`, or at
+            both ends if the whole range passes.
+        proof: The outcomes that prove it. Their seeds were not used to choose the value.
+        stopped_by: What has run out, if the search has ended for that reason.
         own: The file's own value; null if it has none.
         margin: `passing` divided by `own`.
         bytes_per_node_second: The traffic in the median run at `passing`.
@@ -58,6 +64,9 @@ class Limit(Value, frozen=True):
     passes_at: Literal["low", "high"] | None
     passing: str | None
     failing: str | None
+    pass_rate: float | None
+    proof: Proof | None
+    stopped_by: Shortage | None
     own: str | None
     margin: float | None
     check: DecidingCheck | None
@@ -95,13 +104,14 @@ class LimitTable(Value, frozen=True):
 
 def limit_of(sweep: LimitSweep, question: Question) -> Limit:
     """Summarize one search, which need not have ended."""
-    finding = question.finding or Finding("unconfirmed")
+    is_interrupted = not (question.has_ended or sweep.is_out_of_time)
+    finding = UNCONFIRMED if is_interrupted else question.search.finding
     passing, failing = (
         None if position is None else question.values[position]
         for position in (finding.passing, finding.failing)
     )
     check = _deciding_check(question, finding)
-    status: Status = finding.shape if question.finding else "unfinished"
+    status: Status = "unfinished" if is_interrupted else finding.shape
     if status in ("limit", "fails") and check is not None and check.unknown:
         status = "unknown"
     own = sweep.grid.own_value(sweep.span.key, question.choices)
@@ -118,6 +128,10 @@ def limit_of(sweep: LimitSweep, question: Question) -> Limit:
         passes_at=None if finding.passes_low is None else "low" if finding.passes_low else "high",
         passing=passing,
         failing=failing,
+        # Rounded down, because it is a lower bound.
+        pass_rate=None if finding.pass_rate is None else math.floor(finding.pass_rate * 100) / 100,
+        proof=finding.proof,
+        stopped_by=_stopped_by(sweep, question),
         own=None if own_number is None else own,
         margin=number / own_number if own_number and number is not None else None,
         check=None if status == "passes" else check,
@@ -128,6 +142,12 @@ def limit_of(sweep: LimitSweep, question: Question) -> Limit:
             for position, results in sorted(question.results.items())
         ),
     )
+
+
+def _stopped_by(sweep: LimitSweep, question: Question) -> Shortage | None:
+    if question.has_ended:
+        return "seeds" if question.search.lacks_seeds else None
+    return "time" if sweep.is_out_of_time else None
 
 
 def _tally(value: str, runs: Sequence[Result]) -> Tally:
@@ -145,8 +165,8 @@ def _deciding_check(question: Question, finding: Finding) -> DecidingCheck | Non
     positions = sorted(question.results)
     skips_unknown = False
     if finding.failing is not None:
-        outcomes = Counter(run.outcome for run in question.results[finding.failing].values())
-        skips_unknown = outcomes["failed"] > outcomes["unknown"]
+        runs = question.results[finding.failing].values()
+        skips_unknown = any(run.outcome == "failed" for run in runs)
         # Start at the failing value, which is the one to quote, and go towards the passing end.
         positions.sort(reverse=bool(finding.passes_low))
         positions = positions[positions.index(finding.failing) :]

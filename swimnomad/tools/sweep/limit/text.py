@@ -11,15 +11,21 @@ from swimnomad.tools.batch.measures import show_number
 from swimnomad.tools.batch.statistics import CONFIDENCE
 from swimnomad.tools.sweep.limit.results import DecidingCheck, Limit, LimitTable, Tally, limit_of
 from swimnomad.tools.sweep.limit.runs import LimitSweep
+from swimnomad.tools.sweep.limit.search import TARGET_RATE
 
 LEGEND = (
-    "The interval contains the value at which half of the runs pass, with at least"
-    f" {CONFIDENCE:.0%} confidence. The limit is its passing end. The margin is the limit divided"
-    " by the file's value. Bytes and CPU are per node, in the median run at the limit, or at the"
-    " high end if all values pass. CPU is an estimate, and – where there is none."
+    f"With {CONFIDENCE:.0%} confidence, at least the proved fraction of the runs pass at the limit."
+    " The margin is the limit divided by the file's value. Bytes and CPU are per node, in the"
+    " median run at the limit, or at the high end if the whole range passes. CPU is an estimate,"
+    " and – where there is none."
 )
+_SHORTAGES = {
+    "time": ("The time limit was reached", "Repeat the command to continue, or raise --time."),
+    "seeds": ("The seeds ran out", "Add seeds with --seeds."),
+}
+"""The cause and the remedy for each value of `Limit.stopped_by`."""
 _STATUS = {
-    "passes": "all pass",
+    "passes": "whole range",
     "fails": "all fail",
     "not-monotonic": "not monotonic",
 }
@@ -56,16 +62,14 @@ def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
     runs = plural(sum(tally.runs for tally in limit.tried), "run")
     passed = sum(tally.passed for tally in limit.tried)
     tried = f"{runs} at {plural(len(limit.tried), 'value')}"
-    if limit.passing is not None and limit.failing is not None:
+    if limit.passing is not None:
         yield from _bounded(limit, name, ends)
         return
     match limit.status:
         case "passes":
-            yield f"{_subject(limit.tried)} pass over {whole}."
-            yield (
-                f"This rests on {tried}. With {CONFIDENCE:.0%} confidence, most runs pass at both"
-                " ends. To find a limit, widen the range."
-            )
+            yield f"At least {limit.pass_rate:.0%} of the runs pass over {whole}."
+            yield from _proof(limit, "both ends")
+            yield "To find a limit, widen the range."
         case "fails":
             yield f"The checks fail over {whole}: {passed or 'none'} of {tried} passed."
         case "unknown":
@@ -73,11 +77,13 @@ def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
         case "not-monotonic":
             yield f"The checks are not monotonic in {name}, so there is no single limit."
             yield f"{_stretches(limit.tried)} Search a range that passes at one end only."
+        case "unconfirmed" if limit.stopped_by:
+            cause, remedy = _SHORTAGES[limit.stopped_by]
+            yield f"The limit of {name} is unconfirmed. {cause} after {tried}."
+            yield f"{_stretches(limit.tried)} {remedy}".lstrip()
         case "unconfirmed":
-            yield f"No limit is confirmed for {name}, because the runs are too few or disagree."
-            if limit.passing is not None:
-                yield f"With {CONFIDENCE:.0%} confidence, most runs pass at {limit.passing}."
-            yield f"{_stretches(limit.tried)} Add seeds with --seeds, or widen the range."
+            yield f"The limit of {name} is unconfirmed, because no value passed reliably."
+            yield f"{_stretches(limit.tried)} Widen the range, or relax the checks."
         case _:
             yield f"The search for the limit of {name} has not finished, after {tried}."
             yield f"{_stretches(limit.tried)} Repeat the command to continue.".lstrip()
@@ -93,35 +99,35 @@ def _quoted(check: DecidingCheck, subject: str = "") -> str:
 
 
 def _bounded(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
-    """Describe a search that has confirmed a value on each side."""
+    """Describe a search that has proved a value, and has seen a run beyond it that did not pass."""
     passing, failing, check = limit.tally(limit.passing), limit.tally(limit.failing), limit.check
     assert check is not None
     is_upper = limit.passes_at == "low"
     outwards = limit.tried if is_upper else limit.tried[::-1]
-    subject = _subject(outwards[: outwards.index(passing) + 1])
-    reach = "up to" if is_upper else "down to"
-    yield f"{subject} pass {reach} {name}={passing.value}{_margin(limit)}."
+    reach = f"{'up to' if is_upper else 'down to'} {name}={passing.value}"
+    yield f"At least {limit.pass_rate:.0%} of the runs pass {reach}{_margin(limit)}."
+    yield from _proof(limit, passing.value)
     if check.unknown:
         yield "The limit itself is unknown, because a check is undecided beyond that value."
         yield _quoted(check)
     else:
-        yield f"The first check to fail is `{check.name}`. {_quoted(check, 'it')}"
-        low, high = _interval(limit)
-        yield (
-            f"With {CONFIDENCE:.0%} confidence, the value at which half of the runs pass is between"
-            f" {low} and {high}: {passing.passed} of {passing.runs} runs passed at {passing.value},"
-            f" and {failing.passed} of {failing.runs} at {failing.value}."
-        )
         between = outwards[outwards.index(passing) + 1 : outwards.index(failing)]
         if undecided := [tally.value for tally in between if tally.unknown]:
             yield f"At {listed(undecided)}, the outcome of a run was unknown."
+        yield f"At {failing.value}, {failing.passed} of {plural(failing.runs, 'run')} passed."
+        yield f"The first check to fail is `{check.name}`. {_quoted(check, 'it')}"
     if (furthest := outwards[-1].value) not in ends:
         yield f"Values {'above' if is_upper else 'below'} {furthest} were not run."
 
 
-def _subject(tallies: Sequence[Tally]) -> str:
-    """Return what is said to pass. A single run that did not pass weakens the claim."""
-    return "The checks" if all(one.passed == one.runs for one in tallies) else "Most runs"
+def _proof(limit: Limit, where: str) -> Iterator[str]:
+    """Say on what the proved pass rate rests, and why it is below the target if it is."""
+    assert limit.proof is not None
+    evidence = f"{limit.proof.passed} of {limit.proof.seeds} new seeds passed at {where}"
+    yield f"This has {CONFIDENCE:.0%} confidence: {evidence}."
+    if limit.stopped_by:
+        cause, remedy = _SHORTAGES[limit.stopped_by]
+        yield f"{cause} before a pass rate of {TARGET_RATE:.0%} was proved. {remedy}"
 
 
 def _margin(limit: Limit) -> str:
@@ -136,12 +142,6 @@ def _margin(limit: Limit) -> str:
 
 def _factor(margin: float) -> str:
     return f"{margin:,.0f}" if margin >= 100 else f"{margin:.3g}"
-
-
-def _interval(limit: Limit) -> tuple[str | None, str | None]:
-    if limit.passes_at == "low":
-        return limit.passing, limit.failing
-    return limit.failing, limit.passing
 
 
 def _stretches(tried: Sequence[Tally]) -> str:
@@ -165,7 +165,7 @@ def limit_rows(table: LimitTable, headings: Mapping[str, str]) -> list[dict[str,
         status = _STATUS.get(limit.status, limit.status)
         cells = {
             "limit": f"{reach} {limit.passing}" if is_found else status,
-            "interval": "{} … {}".format(*_interval(limit)) if is_found else "–",
+            "proved": "–" if limit.pass_rate is None else f"{limit.pass_rate:.0%}",
             "margin": f"{_factor(limit.margin)}×" if is_found and limit.margin else "–",
             "check": limit.check.name if limit.check else "–",
             "bytes": show_number(limit.bytes_per_node_second, Quantity.BYTES),

@@ -1,6 +1,8 @@
-"""`sweep --limit` against a full grid of the same values. `pytest -s` prints the comparison."""
+"""Fresh seeds pass at a limit as often as `sweep --limit` claims. `pytest -s` prints the rates."""
 
 from __future__ import annotations
+
+from time import process_time
 
 import pytest
 
@@ -11,14 +13,13 @@ from swimnomad.tools.sweep.limit.text import limit_table
 from swimnomad.tools.sweep.limit.values import parse_range
 from swimnomad.tools.sweep.sweep import Sweep
 
-SEEDS = range(1, 21)
-GRID_SEEDS = range(101, 121)
-"""Other seeds than those of the search, so that the grid is an independent judge."""
+SEEDS = range(1, 10_001)
+FRESH_SEEDS = range(20_001, 20_101)
 QUESTIONS = {
     "pause": (
-        "steps[0].pause.for=1s..60s",
-        "cluster: {nodes: 5, start: converged}\n"
-        "steps: [pause: {target: node-2, for: 2s}]\n"
+        "steps[0].pause.for=1s..30s",
+        "cluster: {product: consul, nodes: 8, start: converged}\n"
+        "steps: [{at: 2s, pause: {target: node-2, for: 2s}}]\n"
         "expect: [flaps: 0]\n",
     ),
     "pool": (
@@ -29,7 +30,7 @@ QUESTIONS = {
         "steps[0].loss.rate=1%..90%",
         "cluster: {nodes: 5, product: serf, start: converged}\n"
         "steps: [loss: {rate: 5%, for: 10s}, broadcast: 20]\n"
-        "expect: [delivered: {within: 2s}]\n",
+        "expect: [delivered: {fraction: 95%, within: 2s}]\n",
     ),
     "updates": (
         "steps[0].broadcast.rate=0.5..12",
@@ -48,27 +49,21 @@ QUESTIONS = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("question", QUESTIONS)
-def test_limit_agrees_with_a_grid_in_a_fifth_of_its_runs(question, tmp_path):
+def test_limit_passes_with_fresh_seeds_as_often_as_it_claims(question, tmp_path):
     argument, text = QUESTIONS[question]
     (path := tmp_path / "question.yaml").write_text(text)
     span = parse_range(argument)
-    search = LimitSweep(Sweep(Grid(path, [span.ends]), SEEDS), span)
+    search = LimitSweep(Sweep(Grid(path, [span.ends]), SEEDS[:1]), span, SEEDS)
+    start = process_time()
     runs = len(list(search.run(SerialEngine())))
+    seconds = process_time() - start
     (limit,) = limit_table(search).limits
-    assert (limit.status, limit.passes_at) == ("limit", "low")
+    assert (limit.status, limit.passes_at, limit.pass_rate) == ("limit", "low", 0.95)
 
-    values = search.questions[0].values
-    grid = Sweep(Grid(path, [Setting(span.key, tuple(values))]), GRID_SEEDS)
-    assert len(list(grid.run(SerialEngine()))) == grid.total
-    rates = [one.passed.value for one in grid.outcomes.table().combinations]
-    # The grid's limit is the split of its values that the fewest runs contradict.
-    split = max(range(len(values) + 1), key=lambda count: sum(rates[:count]) - count / 2)
-    passing, failing = values.index(limit.passing), values.index(limit.failing)
+    fresh = Sweep(Grid(path, [Setting(span.key, (limit.passing,))]), FRESH_SEEDS)
+    passed = sum(result.passed for _, result in fresh.run(SerialEngine()))
     print(
-        f"\n{question}: {limit.passing} to {limit.failing} in {runs} runs;"
-        f" grid: {values[split - 1]} to {values[split]} in {grid.total} runs,"
-        f" and {rates[passing]:.0%} and {rates[failing]:.0%} pass at the ends of the interval"
+        f"\n{question}: {limit.pass_rate:.0%} claimed at {limit.passing}, after {runs} runs and"
+        f" {seconds:.1f} s of CPU time; {passed} of {len(FRESH_SEEDS)} fresh seeds passed"
     )
-    assert passing < split <= failing
-    assert rates[passing] > 0.5 > rates[failing]
-    assert 5 * runs <= grid.total
+    assert passed >= limit.pass_rate * len(FRESH_SEEDS)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import json
 import math
+import re
 from typing import NamedTuple
 
 from swimnomad.scenario.expect import CHECKS
@@ -20,7 +21,7 @@ from tests.cpu_budget import cpu_budget
 from tests.properties.schema_keys import subkeys
 from tests.properties.schema_scenarios import CHECK, Draft
 
-REMARK = "observed for"
+REMARK = re.compile("observed for|the run ended .* without waiting for")
 """The words with which a check says that its verdict holds only for the observed time."""
 EXTENSION_MIN, EXTENSION_MAX = 300, 1800
 NODE_SECONDS = 4000
@@ -157,7 +158,7 @@ def longer_run(trial):
             continue
         if after.unknown and not trial.scenario.duration:
             yield trial.finding("duration", longer, before, after)
-        elif REMARK not in before.measured:
+        elif not REMARK.search(before.measured):
             yield trial.finding("longer-run", longer, before, after)
 
 

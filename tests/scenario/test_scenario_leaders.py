@@ -168,7 +168,7 @@ expect: [{leader: {none: NONE}, of: crash}]
     assert none.measured.startswith("all servers knew no leader; observed for 18.6 s")
     some = only_check(FIVE + text.replace("NONE", "false"))
     assert not some.passed
-    assert some.measured == "node-3, node-4 follow no leader"
+    assert some.measured.startswith("node-3, node-4 follow no leader; observed for 18.6 s")
 
 
 def test_regions_elect_and_lose_leaders_independently() -> None:

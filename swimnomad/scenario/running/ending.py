@@ -37,10 +37,10 @@ def at_the_end(
     now, disturbance = check.scene.backend.now, rest.disturbance
     if awaited := rest.cut_short(check, has_passed=result.passed):
         calm = show_seconds(now - rest.calm_since)
-        text = f"{calm} after {rest.last_change}, without waiting for {awaited}; {remedy}"
+        text = f"the run ended {calm} after {rest.last_change}, without waiting for {awaited}"
         if result.passed:
-            return result.as_unknown(f"{result.measured}, but the run ended {text}")
-        return with_remark(result, f"observed for only {text}")
+            return result.as_unknown(f"{result.measured}, but {text}; {remedy}")
+        return with_remark(result, f"{text}; {remedy}")
     if result.passed and (doubt := _doubt(check, rest, trend, remedy)):
         return result.as_unknown(f"{result.measured}, but {doubt}")
     start = max(disturbance.start, check.scene.start) if disturbance else check.scene.start

@@ -47,7 +47,7 @@ def list_as_left(cluster):
 
 
 def break_core(cluster):
-    serf_of(cluster, "node-1").swim.table.compact = None
+    serf_of(cluster, "node-1").swim.table._rng = None
 
 
 GOSSIP_BUGS = {

@@ -155,7 +155,7 @@ class Ring:
             _note_loss(self.losses[request], groups, now)
 
     def _timed_out(self, settings: RingSettings, now: float) -> NodeSet:
-        """Return the entries whose owners have been down for so long that no copy can be fresh."""
+        """Return the entries whose owners have been down for at least `heartbeat_timeout`."""
         down = self._nodes.numbering.set_of(
             name
             for name, fault in self._faults.of_process.items()

@@ -170,12 +170,12 @@ class ModelGossip(GossipPart):
         A pool is named after the first member that the gossip layers of its members have as live.
         All of them know the members that have settled alike, so the first of those stands for all.
         """
-        slots, nobody = self._cluster.peers["slot"], self._cluster.capacity
+        slots, no_member = self._cluster.peers["slot"], self._cluster.capacity
         tracked, settled = side[slots[side] != layout.NO_SLOT], side[slots[side] == layout.NO_SLOT]
         has_roster, ranks = self._members["has_roster"][side], self._tables.views["rank"]
-        pools = np.full(nobody, nobody)
+        pools = np.full(no_member, no_member)
         for rows, block in blocks(ranks, side, slots[tracked]):
-            pools[rows] = np.where(_is_live(block), tracked, nobody).min(axis=1)
+            pools[rows] = np.where(_is_live(block), tracked, no_member).min(axis=1)
         wrong = 0
         if len(settled):
             pools[side[has_roster]] = np.minimum(pools[side[has_roster]], settled[0])

@@ -16,7 +16,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from swimnomad.errors import OperationError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
@@ -25,8 +24,8 @@ from tests.properties.schema_scenarios import random_draft
 from tests.properties.verdict_properties import (
     NOT_AVAILABILITY,
     REPAIRABLE,
-    ApplicationFailed,
     Finding,
+    NoVerdicts,
     Trial,
     properties_for,
 )
@@ -48,13 +47,8 @@ def search(draft, seed, cpu_seconds, counts):
     except OverBudget:
         counts["over budget"] += 1
         return
-    except ApplicationFailed:
-        counts["ended by an exception in the application"] += 1
-        return
-    except OperationError as error:
-        if "was not ready" not in str(error):
-            raise
-        counts["refused, because the cluster was not ready"] += 1
+    except NoVerdicts as reason:
+        counts[str(reason)] += 1
         return
     counts["accepted"] += 1
     counts.update(f"checks {check.outcome}" for check in trial.checks)
@@ -63,8 +57,8 @@ def search(draft, seed, cpu_seconds, counts):
             yield from check_property(trial)
         except OverBudget:
             counts[f"over budget only in {check_property.__name__}"] += 1
-        except ApplicationFailed:
-            counts[f"ended by the application only in {check_property.__name__}"] += 1
+        except NoVerdicts as reason:
+            counts[f"{reason} only in {check_property.__name__}"] += 1
 
 
 @pytest.mark.long

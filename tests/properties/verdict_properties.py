@@ -12,6 +12,7 @@ import math
 import re
 from typing import NamedTuple
 
+from swimnomad.errors import OperationError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import RECURRENCES, load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
@@ -66,8 +67,8 @@ class Finding(NamedTuple):
     variant: dict
 
 
-class ApplicationFailed(Exception):
-    """An exception in the application has ended a run before its checks were decided."""
+class NoVerdicts(Exception):
+    """A run has ended before its checks, for a reason that is no fault of the simulator."""
 
 
 class Trial:
@@ -75,8 +76,7 @@ class Trial:
 
     Raises:
         OverBudget: If the run takes more than `cpu_seconds`.
-        OperationError: If the cluster does not become ready.
-        ApplicationFailed: If the application cannot run with the scenario's settings.
+        NoVerdicts: If the cluster does not become ready, or the application cannot run in it.
     """
 
     def __init__(self, draft, seed, cpu_seconds):
@@ -88,10 +88,12 @@ class Trial:
             with cpu_budget(cpu_seconds):
                 self.result = run_scenario(self.scenario, seed, options)
         except Exception as error:
+            if isinstance(error, OperationError) and "was not ready" in str(error):
+                raise NoVerdicts("the cluster was not ready") from error
             error.add_note(f"while running {json.dumps(self.document)}")
             raise
         if any(check.name == "app" and not check.passed for check in self.result.checks):
-            raise ApplicationFailed
+            raise NoVerdicts("the application failed")
         self.length = self.result.cluster_seconds
         self.checks = [check for check in self.result.checks if check.name in CHECKS]
         assert [check.name for check in self.checks] == [one.word for one in self.scenario.expect]
@@ -156,7 +158,7 @@ def longer_run(trial):
     for expectation, before, after in trial.changes(longer):
         if before.unknown or (recurs and expectation.within is not None):
             continue
-        if after.unknown and not trial.scenario.duration:
+        if _has_become_unknown(expectation, after) and not trial.scenario.duration:
             yield trial.finding("duration", longer, before, after)
         elif not REMARK.search(before.measured):
             yield trial.finding("longer-run", longer, before, after)
@@ -168,9 +170,14 @@ def duration(trial):
         return
     extension = trial.draft.sampler.rng.choice([0.001, 1, 5, 15, 60])
     if longer := trial.with_duration(trial.length + extension):
-        for _, before, after in trial.changes(longer):
-            if after.unknown:
+        for expectation, before, after in trial.changes(longer):
+            if _has_become_unknown(expectation, after):
                 yield trial.finding("duration", longer, before, after)
+
+
+def _has_become_unknown(expectation, after):
+    """Return whether a longer run lacks evidence. An average can be on its way to a failure."""
+    return after.unknown and not (expectation.args.IS_AVERAGE and "was higher" in after.measured)
 
 
 def later_step(trial):

@@ -132,7 +132,7 @@ class DutyNode:
         )
 
     def has_peer_to_promote(self) -> bool:
-        """Return whether Autopilot would give a vote to a peer of this leader, once it is stable."""
+        """Return whether Autopilot would give a vote to a peer of this leader later."""
         view = Moment(self._view)
         non_voters = [peer for peer in view.peers if not peer.is_voter]
         return any(_awaits_promotion(server, non_voters) for server in view.servers.values())

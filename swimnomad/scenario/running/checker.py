@@ -300,8 +300,9 @@ class Checker(CheckInputs):
         """Finalize the remaining checks. See `at_the_end` for the arguments."""
         for judge in self._judges:
             result = await self._result_at_the_end(judge, rest, remedy)
-            is_violation = judge.check is not None and judge.check.is_final(has_passed=False)
-            if not (is_set_up or result.passed or is_violation):  # It repeats the step's failure.
+            # Unless the failure is a violation in the past, it would repeat that of the step.
+            is_in_doubt = not (is_set_up or result.passed or judge.result)
+            if is_in_doubt and (judge.check is None or judge.check.may_need_time()):
                 result = result.as_unknown(NOT_SET_UP)
             self._finalize(judge, result)
 

@@ -89,7 +89,9 @@ class Draft:
             for _ in range(FOCUS_ATTEMPTS):
                 document = self._with(focus)
                 if not (error := self.error(**document)):
-                    self.document, sampler.hints = document, ()
+                    # A section may be null, but further keys will be added to it.
+                    sections = {key: document[key] or empty[key] for key in empty}
+                    self.document, sampler.hints = document | sections, ()
                     if focus in used(SCHEMA, "", document):
                         return
                     break

@@ -200,12 +200,16 @@ def later_step(trial):
     later = trial.run(draft)
     if later.scenario.cluster != trial.scenario.cluster:  # The step made it assume servers.
         return
+    if [one.args for one in later.scenario.expect] != [one.args for one in trial.scenario.expect]:
+        return  # The step has started a node with a name that was an alias, such as `s2`.
     sends_updates = (
         later.scenario.steps[-1].args.updates or later.scenario.steps[-1].args.RUNS_STEPS
     )
     for expectation, before, after in trial.changes(later):
         counts_new_updates = sends_updates and _has_own_limit(expectation) and not expectation.of
-        if any(expectation is one for one in violated) and not counts_new_updates:
+        # Such a check asks the nodes at the end, and the step may have stopped them.
+        cannot_read = after.unknown and expectation.args.IS_SAMPLED
+        if any(expectation is one for one in violated) and not (counts_new_updates or cannot_read):
             yield trial.finding("later-step", later, before, after)
 
 
@@ -242,7 +246,7 @@ def outage(trial):
     traffic = [
         {step.word: written[step.word], "background": True}
         for step, written in zip(trial.scenario.steps, trial.document["steps"], strict=True)
-        if not step.args.DISTURBS
+        if not (step.args.DISTURBS or step.args.RUNS_STEPS)
     ]
     kill = {"target": "*"}
     timings = [{"always": True}, {"always": True, "of": "outage"}]

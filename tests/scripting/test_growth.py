@@ -49,7 +49,7 @@ def grow_and_move(cluster):
     [
         {},
         {"product": "consul"},
-        pytest.param({"listen": "127.62.9.1"}, marks=REAL),
+        pytest.param({"listen": "127.97.9.1"}, marks=REAL),
         pytest.param({"on": "live"}, marks=REAL),
         pytest.param({"on": "hosts"}, marks=pytest.mark.needs(*HOSTS)),
         pytest.param(
@@ -77,7 +77,7 @@ def listing(url):
 
 @pytest.mark.parametrize(("on", "subnet"), LOCAL)
 def test_attached_run_removes_the_nodes_that_it_added(cluster_at, tmp_path, on, subnet):
-    with cluster_at(f"127.62.{subnet}.1", "--on", on, "-n", "3") as url:
+    with cluster_at(f"127.97.{subnet}.1", "--on", on, "-n", "3") as url:
         before = listing(url)
         with Cluster(attach="local") as cluster:
             grow_and_move(cluster)
@@ -97,7 +97,7 @@ def test_attached_run_removes_the_nodes_that_it_added(cluster_at, tmp_path, on, 
 
 @pytest.mark.parametrize(("on", "subnet"), LOCAL)
 def test_commands_add_and_restart_nodes(cluster_at, on, subnet):
-    with cluster_at(f"127.62.{subnet + 2}.1", "--on", on, "-n", "1") as url:
+    with cluster_at(f"127.97.{subnet + 2}.1", "--on", on, "-n", "1") as url:
         assert run("cluster", "add", "-n", "2", "--clients", "2").count("Added") == 4
         wait_for("three peers", lambda: len(listing(url)[2]) == 3)
         assert "at most 64 servers" in run("cluster", "add", "-n", "62", status=1)
@@ -122,7 +122,7 @@ def test_kill_that_cannot_be_recorded_is_not_reported(cluster_at, monkeypatch, o
     def fail(*_):
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    with cluster_at(f"127.62.{subnet + 4}.1", "--on", on, "-n", "1"):
+    with cluster_at(f"127.97.{subnet + 4}.1", "--on", on, "-n", "1"):
         monkeypatch.setattr("swimnomad.clusters.ledger.write_whole", fail)
         result = CliRunner().invoke(cluster_nodes.kill, ["s1"])
         assert "no space left" in str(result.exception).lower()
@@ -132,7 +132,7 @@ def test_kill_that_cannot_be_recorded_is_not_reported(cluster_at, monkeypatch, o
 @pytest.mark.live
 @pytest.mark.real_clock
 def test_attached_script_says_which_arguments_it_ignores(cluster_at, caplog):
-    with cluster_at("127.62.7.1", "--on", "sim", "-n", "3"):
+    with cluster_at("127.97.7.1", "--on", "sim", "-n", "3"):
         Cluster(3, raft=True, attach="local").close()
         assert not caplog.text
         Cluster(5, product="consul", overrides={"gossip_nodes": 5}, attach="local").close()

@@ -97,12 +97,12 @@ class AgentsBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all agents, wait until they see each other, and subscribe to their events."""
+        self.parts = list(observed_parts(self, self._facts, cluster))
         await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
         await self._start_watch(cluster)
 
     async def _start_watch(self, cluster: ScenarioCluster) -> None:
-        self.parts = list(observed_parts(self, self._facts, cluster))
         await self._watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:

@@ -176,8 +176,12 @@ def duration(trial):
 
 
 def _has_become_unknown(expectation, after):
-    """Return whether a longer run lacks evidence. An average can be on its way to a failure."""
-    return after.unknown and not (expectation.args.IS_AVERAGE and "was higher" in after.measured)
+    """Return whether a longer run lacks evidence.
+
+    An average can cross its limit at any time, so it counts only if it asks for more time.
+    """
+    lacks_time = re.search("the run ended|needs .* more", after.measured)
+    return after.unknown and (lacks_time or not expectation.args.IS_AVERAGE)
 
 
 def later_step(trial):

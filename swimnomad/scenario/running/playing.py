@@ -56,7 +56,8 @@ class Player:
             if app_checks(self._scenario, self._facts, run.seed) == [APP_PASSED]:
                 self._stream.emit(CheckDecided(self._backend.now, APP_PASSED))
             if not self._must_stop():
-                is_set_up = bool(run.log.executed or not self._is_strict or not run.log.failures)
+                has_begun = bool(run.log.executed or not self._scenario.steps)
+                is_set_up = has_begun or not self._is_strict or not run.log.failures
                 await self._backend.take_samples()
                 await self._checker.finish(run.rest(), run.remedy, is_set_up=is_set_up)
             result = await final_result(run)

@@ -45,7 +45,7 @@ class Settling:
         self._rest, self._on_progress = run.rest(), run.stream.on_progress
         self._cluster, self._nodes = run.scenario.cluster, run.facts.nodes
         self._interval = max(self._cluster.serf_config.swim.probe_interval, POLL)
-        self._progress = Progress()
+        self._progress, self._skipped_before = Progress(), self._skipped
         self._progress_at, self._skipped_until_then = self._rest.calm_since, self._skipped
 
     async def wait(self) -> None:
@@ -104,7 +104,9 @@ class Settling:
 
     def _pause(self) -> float:
         """Return the time until the next look. Comparing the nodes costs more than simulating."""
-        return max(self._interval, BACKOFF * (self._backend.now - self._progress_at))
+        simulated = self._backend.now - self._rest.calm_since
+        simulated -= self._skipped - self._skipped_before
+        return max(self._interval, BACKOFF * simulated)
 
     def _next_look(self, unrest: Unrest) -> float:
         """Return when to ask the parts again, and start skipping if nothing happens for long."""

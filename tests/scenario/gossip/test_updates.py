@@ -293,3 +293,11 @@ def test_model_compresses_the_user_events_of_a_stream_as_sim_does(product, size)
         for on in ("sim", "model")
     )
     assert modelled == pytest.approx(exact, rel=0.15)
+
+
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_corrupted_update_is_no_delivery(seed):
+    steps = "corrupt: 60%", "broadcast: {rate: 20, size: 16B, for: 5s}"
+    text = scenario_text("nodes: 5, product: swarm, start: converged", *steps, seconds=10)
+    result = run_scenario(load_text(text), seed, RunOptions(has_journal=False))
+    assert 0 <= result.updates_missed <= 4 * result.updates_sent

@@ -6,7 +6,7 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.sim.rest import LONG_WAIT, Part
-from tests.scenario.gossip.runs import converged, run
+from tests.scenario.gossip.runs import converged, run, scenario_text
 
 BACKENDS = ["sim", "model"]
 THIRTY = converged(30, "memberlist")
@@ -153,3 +153,12 @@ def test_violation_stays_failed_if_the_first_step_fails_later():
     step = "after: {status: {of: node-1, as: failed}}, timeout: 5s, kill: node-2"
     result = run("nodes: 4", step, expect=["queues: {broadcasts: 0}", LISTED_AS_FAILED])
     assert outcomes(result) == ["failed", "failed", "unknown"]
+
+
+def test_failed_drill_without_steps_still_decides_its_checks():
+    text = scenario_text(converged(2), seconds=60, expect=["converged: true"])
+    result = run_scenario(load_text(f"{text}drill: true\nnetwork: {{latency: 30m}}"), 1)
+    assert [(check.name, check.outcome) for check in result.checks] == [
+        ("recovery", "failed"),
+        ("converged", "failed"),
+    ]

@@ -140,7 +140,10 @@ class UpdateLog:
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if type(event) is UpdateReceived:
-            self._receive(now, node, event.key, event.version)
+            # A packet without a checksum can be corrupted into an update that no node has sent.
+            versions = self._versions[event.key] if 0 <= event.key < len(self._versions) else ()
+            if event.version < len(versions):
+                self._receive(now, node, event.key, event.version)
         elif type(event) is UserEventReceived and event.payload in self._event_keys:
             self._receive(now, node, self._event_keys[event.payload], 0)
 

@@ -92,12 +92,11 @@ class ModelGossip(GossipPart):
         return has_peers
 
     def _queued(self, members: Ints) -> int:
-        """Return the messages that members can send.
-
-        The heartbeats of a ring are routine, and a `Backlog` has only what all members know.
-        """
-        lanes = self._members["lanes"]["length"][members[self._has_peers(members)]]
-        return int(lanes[:, : layout.USER_EVENT if self._settings.heartbeat_period else None].sum())
+        """Return the messages that members can send. The heartbeats of a ring are routine."""
+        senders = members[self._has_peers(members)]
+        lanes = self._members["lanes"]["length"][senders]
+        queued = lanes[:, : layout.USER_EVENT if self._settings.heartbeat_period else None].sum()
+        return int(queued + self._members["backlog"]["depth"][senders].sum())
 
     def _joining(self, side: Ints, is_inside: Mask) -> int:
         timers = self._members["timers"]

@@ -162,3 +162,10 @@ def test_failed_drill_without_steps_still_decides_its_checks():
         ("recovery", "failed"),
         ("converged", "failed"),
     ]
+
+
+@pytest.mark.parametrize("on", BACKENDS)
+def test_run_waits_until_the_announcements_of_joins_are_sent(on):
+    for seed in range(1, 4):
+        result = run("nodes: 30, product: memberlist, start: empty", seed=seed, on=on)
+        assert result.queues.broadcasts.drained_s is not None

@@ -36,9 +36,9 @@ def _difference(
         return "status" if second and second.is_live else None
     if not (second and second.is_live) or first.address != second.address:
         return "status"
-    members = one.table.get(name), other.table.get(name)
-    ltimes = {member.status_ltime for member in members if member}
-    is_departing = any(member is None or member.status is not Status.ALIVE for member in members)
+    ours, theirs = one.table.get(name), other.table.get(name)
+    ltimes = {ours.status_ltime, theirs.status_ltime} if ours and theirs else set()
+    is_departing = not (ours and theirs and ours.status is theirs.status is Status.ALIVE)
     # A leave or a prune is still to be refuted. In Serf, only a newer join can end a leave.
     if is_departing and (len(ltimes) > 1 or one.swim.config.compat == "safe"):
         return "status"

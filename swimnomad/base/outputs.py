@@ -1,7 +1,8 @@
 """Writes every output file of the commands and the library, without losing an existing file.
 
-A file is replaced only if it is empty, or an earlier output of the same kind. The new content goes
-to a draft in the same directory, which takes the file's name once it is complete. A log that
+A file is replaced only if it is empty, or if its seal proves that it is an unchanged output of the
+same kind; see `seals.py`. Any other file is refused, or kept under another name. The new content
+goes to a draft in the same directory, which takes the file's name once it is complete. A log that
 replaces nothing is written in place instead, so that a killed process leaves what it has logged.
 
 A symbolic link is followed and kept. Pipes, terminals and this process's own descriptors, such as
@@ -14,19 +15,21 @@ import errno
 import os
 import re
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, Self
+lazy import logging
 
 from swimnomad.base.output_kinds import OutputKind
 from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.errors import DISK_FULL, UsageError, error_text
+lazy from swimnomad.base.seals import Seal, is_output, was_written_as
 
 STDOUT = Path("-")
-_HEAD_BYTES, _TAIL_BYTES = 4_000_000, 1_000_000
-"""The parts of a large file that are read to recognize it."""
+_INPUT_SUFFIXES = (".log", ".yaml", ".yml")
+"""The extensions of logs and scenarios. Such a path after an output option is probably a slip."""
 _WRITE = os.O_WRONLY | getattr(os, "O_BINARY", 0)
 
 
@@ -38,8 +41,8 @@ class OutputFile:
     """
 
     def __init__(self, path: Path, kind: OutputKind) -> None:
-        self._kind = kind
-        self._target = Path(os.path.realpath(path))
+        self._kind, self._seal = kind, Seal(kind)
+        self._path, self._target = path, Path(os.path.realpath(path))
         self._written: Path | None = None
         """The regular file that is being written: a draft, or the target."""
         self._file: BinaryIO | None
@@ -65,6 +68,7 @@ class OutputFile:
             assert self._written is not None
             self._file = self._written.open("ab")
         self._file.write(data)
+        self._seal.add(data)
 
     def flush(self) -> None:
         """Pass the buffered bytes to the operating system."""
@@ -82,6 +86,7 @@ class OutputFile:
         try:
             if self._is_draft:
                 self._publish()
+            self._store_seal()
             if self._file is not None:
                 self._file.close()
         except BaseException:
@@ -96,6 +101,8 @@ class OutputFile:
         if self._written is not None and (self._is_draft or not keeps_log):
             with suppress(OSError):
                 self._written.unlink()
+        else:
+            self._store_seal()
 
     def __enter__(self) -> Self:
         return self
@@ -110,22 +117,30 @@ class OutputFile:
     def _is_draft(self) -> bool:
         return self._written not in (None, self._target)
 
+    def _store_seal(self) -> None:
+        if self._written is not None:
+            self._seal.store(self._target)
+
     def _publish(self) -> None:
         """Rename the draft. The target is checked again, since a long run may have passed."""
         assert self._written is not None
         earlier = _check(self._target, self._kind)
         # After a power failure, the name must not lead to data that never reached the disk.
-        if self._file is not None and (earlier is not None or not self._kind.is_replaced):
+        if self._file is not None and (earlier is not None or self._kind.needs_new_path):
             self._file.flush()
             os.fsync(self._file.fileno())
         self.release()  # Windows cannot rename an open file.
+        if not (is_replaceable(self._target, self._kind) or self._seal.describes(self._target)):
+            kept = set_aside(self._target)
+            shown = self._target if self._path.is_symlink() else self._path
+            notify_kept(shown, shown.with_name(kept.name), self._kind)
         self._written = self._written.replace(self._target)
 
 
 def write_output(path: Path, kind: OutputKind, content: bytes | str) -> None:
     """Write a whole `OutputFile`. Text is encoded as UTF-8."""
     data = content.encode() if isinstance(content, str) else content
-    if kind.is_replaced or not has_content(path, data):
+    if not (kind.needs_new_path and has_content(path, data)):
         with OutputFile(path, kind._replace(is_log=False)) as file:
             file.write(data)
 
@@ -137,15 +152,40 @@ def has_content(path: Path, data: bytes) -> bool:
     return False
 
 
-def is_output(path: Path, kind: OutputKind) -> bool:
-    """Return whether a path is a regular file that is recognized as being of this kind."""
-    if kind.pattern is None or not path.is_file():
-        return False
-    with path.open("rb") as file:
-        sample = file.read(_HEAD_BYTES)
-        file.seek(max(len(sample), path.stat().st_size - _TAIL_BYTES))
-        sample += file.read(_TAIL_BYTES)
-    return re.match(kind.pattern, sample, re.DOTALL) is not None
+# --- making room ----------------------------------------------------------------------------------
+
+
+def is_replaceable(path: Path, kind: OutputKind) -> bool:
+    """Return whether nothing is lost if a path is replaced or removed for an output of a kind."""
+    is_empty = not (path.exists() and path.stat().st_size)
+    return is_empty or (kind.is_repeatable and is_output(path, kind))
+
+
+def set_aside(file: Path) -> Path:
+    """Rename a file to `NAME-1`, or to the next free number, and return its new path."""
+    return file.rename(unused_path(numbered(file)))
+
+
+def move_into(new_directory: Path, files: Iterable[Path]) -> Path:
+    """Move files into `NEW_DIRECTORY-1`, or the next free number, and return that directory.
+
+    The files lie below the parent of that directory, and keep their paths relative to it.
+    """
+    directory = unused_path(numbered(new_directory))
+    for path in files:
+        target = directory / path.relative_to(directory.parent)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        path.rename(target)
+    return directory
+
+
+def notify_kept(what: Path | str, place: Path, kind: OutputKind) -> None:
+    """Tell the user where an earlier file has been moved, and why it has not been replaced."""
+    if kind.is_repeatable:
+        why = f"only an unchanged {kind.name} is replaced"
+    else:
+        why = f"a {kind.name} replaces no file"
+    logging.getLogger("swimnomad").warning("note: moved %s to %s, because %s", what, place, why)
 
 
 def unused_path(paths: Iterable[Path]) -> Path:
@@ -196,9 +236,27 @@ def check_outputs(inputs: Iterable[Path], outputs: Iterable[Output]) -> None:
             written[identity] = option
         try:
             _try_destination(path, kind, makes_directory=makes_directory)
+            if not makes_directory and _is_meant_as_input(path, kind, read.values()):
+                raise FileExistsError(
+                    "it already exists, and is named like an input; move it or choose another path"
+                )
         except OSError as error:
             if error.errno not in DISK_FULL:
                 raise UsageError(f"{option}: {path}: {error_text(error)}") from None
+
+
+def _is_meant_as_input(path: Path, kind: OutputKind, inputs: Collection[Path]) -> bool:
+    """Return whether an option seems to lack its value, and to have taken a file of a glob.
+
+    This protects no data, since such a file would be kept. But the command would not read it.
+    """
+    if not (path.is_file() and path.stat().st_size) or was_written_as(path, kind):
+        return False
+    directory = path.parent.resolve()
+    return path.suffix in _INPUT_SUFFIXES or any(
+        one.suffix == path.suffix and one.parent.resolve() == directory and one.is_file()
+        for one in inputs
+    )
 
 
 def _identity(path: Path) -> object:
@@ -224,7 +282,7 @@ def _try_destination(path: Path, kind: OutputKind, *, makes_directory: bool) -> 
     draft.unlink()
 
 
-# --- the rule -------------------------------------------------------------------------------------
+# --- what exists at a path ------------------------------------------------------------------------
 
 
 def _check(path: Path, kind: OutputKind) -> os.stat_result | None:
@@ -232,7 +290,7 @@ def _check(path: Path, kind: OutputKind) -> os.stat_result | None:
     try:
         status = path.stat()
     except FileNotFoundError:
-        if path.is_symlink() and not kind.is_replaced:  # A key must not go to another's place.
+        if path.is_symlink() and kind.needs_new_path:  # A key must not go to another's place.
             raise FileExistsError("it already exists, as a broken symbolic link") from None
         return None
     if stat.S_ISDIR(status.st_mode):
@@ -241,14 +299,10 @@ def _check(path: Path, kind: OutputKind) -> os.stat_result | None:
         return status
     if not stat.S_ISREG(status.st_mode):
         raise FileExistsError("it is a block device or a socket; expected a file")
-    if status.st_size and not kind.is_replaced:
+    if status.st_size and kind.needs_new_path:
         raise FileExistsError(
             f"it already exists, and a {kind.name} never replaces a file; move it or choose"
             " another path"
-        )
-    if status.st_size and not is_output(path, kind):
-        raise FileExistsError(
-            f"it already exists, and is not an earlier {kind.name}; move it or choose another path"
         )
     if not os.access(path, os.W_OK):  # A rename would ignore that the file is read-only.
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))

@@ -1,23 +1,24 @@
 """The writer of all output files."""
 
+import errno
 import os
 import signal
 import stat
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
 from swimnomad.base import output_kinds as kinds
 from swimnomad.base.output_kinds import OutputKind
-from swimnomad.base.outputs import Output, OutputFile, check_outputs, is_output, write_output
+from swimnomad.base.outputs import Output, OutputFile, check_outputs, write_output
 from swimnomad.errors import UsageError
 
-TABLE = OutputKind("table", b"table:")
+TABLE = OutputKind("table")
 LOG = TABLE._replace(is_log=True)
 KINDS = {name: kind for name, kind in vars(kinds).items() if isinstance(kind, OutputKind)}
-RELEASED = Path(__file__).parents[1] / "released"
 
 
 @pytest.fixture
@@ -29,34 +30,78 @@ def contents(directory):
     return {path.name: path.read_text() for path in directory.iterdir()}
 
 
-@pytest.mark.parametrize("earlier", ["", "table: 1"])
-def test_empty_file_and_earlier_output_are_replaced(path, earlier):
-    path.write_text(earlier)
-    write_output(path, TABLE, "table: 2")
+@pytest.fixture(params=["attribute", "cache"])
+def seals(request, monkeypatch, tmp_path_factory):
+    """Store the seals in extended attributes, or in the cache as on a file system without them."""
+
+    def unsupported(*_):
+        raise OSError(errno.ENOTSUP, "not supported")
+
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
+    if request.param == "cache":
+        monkeypatch.setattr(os, "setxattr", unsupported, raising=False)
+
+
+@pytest.mark.parametrize("kind", [TABLE, LOG])
+def test_empty_file_and_unchanged_output_are_replaced(path, kind, seals, caplog):
+    path.touch()
+    for text in (b"table: 1", b"table: 2"):
+        with OutputFile(path, kind) as file:
+            file.write(text)
+    assert contents(path.parent) == {"out": "table: 2"}
+    assert not caplog.messages
+
+
+def test_changed_output_is_kept_under_another_name(path, seals, caplog):
+    for number in (1, 2):
+        write_output(path, TABLE, f"table: {number}")
+        with path.open("a") as file:
+            file.write(", mine")
+    write_output(path, TABLE, "table: 3")
+    expected = {"out": "table: 3", "out-1": "table: 1, mine", "out-2": "table: 2, mine"}
+    assert contents(path.parent) == expected
+    notice = f"note: moved {path} to {path}-2, because only an unchanged table is replaced"
+    assert caplog.messages[1:] == [notice]
+
+
+def test_seal_survives_a_fresh_home_directory(path, monkeypatch):
+    try:
+        os.setxattr(path.parent, "user.test", b"")
+    except AttributeError, OSError:
+        pytest.skip("the file system has no extended attributes")
+    for number in (1, 2):
+        monkeypatch.setenv("XDG_CACHE_HOME", str(path.parent / f"home-{number}"))
+        write_output(path, TABLE, f"table: {number}")
     assert contents(path.parent) == {"out": "table: 2"}
 
 
-@pytest.mark.parametrize(
-    "text",
-    [
-        "mine\n",
-        '{"scenario":"mine"}',
-        "name,runs\na,1\n",
-        "Ran 5 tests in 0.1s\n",
-        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>3 runs</title>',
-        '<?xml version="1.0"?>\n<testsuites name="pytest tests">',
-    ],
-)
-def test_no_kind_replaces_a_foreign_file(path, text):
-    path.write_text(text)
-    for kind in KINDS.values():
+def test_file_with_the_new_content_is_not_kept(path):
+    path.write_text("table: 1")
+    write_output(path, TABLE, "table: 1")
+    assert contents(path.parent) == {"out": "table: 1"}
+
+
+@pytest.mark.parametrize("name", KINDS)
+def test_no_kind_destroys_a_foreign_file(path, name):
+    path.write_text("mine")
+    if KINDS[name].needs_new_path:
         with pytest.raises(FileExistsError):
-            write_output(path, kind, "new")
-    assert contents(path.parent) == {"out": text}
+            write_output(path, KINDS[name], "new")
+        assert contents(path.parent) == {"out": "mine"}
+    else:
+        write_output(path, KINDS[name], "new")
+        assert contents(path.parent) == {"out": "new", "out-1": "mine"}
 
 
-def test_what_cannot_be_produced_again_is_not_replaced_by_its_own_kind(path):
-    kind = TABLE._replace(is_replaced=False)
+@pytest.mark.parametrize("later", [TABLE, TABLE.of_real_agents()])
+def test_output_of_real_agents_is_never_replaced(path, later):
+    write_output(path, TABLE.of_real_agents(), "table: 1")
+    write_output(path, later, "table: 2")
+    assert contents(path.parent) == {"out": "table: 2", "out-1": "table: 1"}
+
+
+def test_kind_that_needs_a_new_path_refuses_its_own_earlier_file(path):
+    kind = TABLE._replace(needs_new_path=True)
     write_output(path, kind, "table: 1")
     write_output(path, kind, "table: 1")
     with pytest.raises(FileExistsError):
@@ -65,11 +110,20 @@ def test_what_cannot_be_produced_again_is_not_replaced_by_its_own_kind(path):
 
 
 def test_file_that_appears_during_the_write_is_kept(path):
-    file = OutputFile(path, TABLE)
-    path.write_text("mine")
-    with pytest.raises(FileExistsError):
-        file.finish()
-    assert contents(path.parent) == {"out": "mine"}
+    with OutputFile(path, TABLE) as file:
+        file.write(b"table")
+        path.write_text("mine")
+    assert contents(path.parent) == {"out": "table", "out-1": "mine"}
+
+
+def test_line_that_is_appended_to_a_growing_log_is_kept(path):
+    with OutputFile(path, LOG) as file:
+        file.write(b"table")
+        file.flush()
+        with path.open("a") as same:
+            same.write(", mine")
+    write_output(path, LOG, "new")
+    assert contents(path.parent) == {"out": "new", "out-1": "table, mine"}
 
 
 def write_until_interrupted(path, kind):
@@ -91,6 +145,8 @@ def test_only_a_new_log_is_left_incomplete(path, kind, left):
     with pytest.raises(KeyboardInterrupt):
         write_until_interrupted(path, kind)
     assert contents(path.parent) == left
+    write_output(path, kind, "table: 2")
+    assert contents(path.parent) == {"out": "table: 2"}
 
 
 @pytest.mark.live
@@ -103,7 +159,7 @@ def test_kill_or_full_disk_during_the_write_keeps_the_earlier_file(path, action,
         signal.signal(signal.SIGXFSZ, signal.{action})
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         resource.setrlimit(resource.RLIMIT_FSIZE, (100, 100))
-        write_output(pathlib.Path({str(path)!r}), OutputKind("table", b"table:"), bytes(1000))
+        write_output(pathlib.Path({str(path)!r}), OutputKind("table"), bytes(1000))
     """
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, timeout=120)
     assert (done.returncode, path.read_text()) == (status, "table: 1")
@@ -114,11 +170,11 @@ def test_symbolic_link_is_kept_and_its_target_follows_the_rule(path):
     link.symlink_to("out")
     with pytest.raises(FileExistsError, match="broken symbolic link"):
         write_output(link, kinds.PRIVATE_KEY, "key")
-    for text in ("table: 1", "mine"):
+    path.write_text("mine")
+    for text in ("table: 1", "table: 2"):
         write_output(link, TABLE, text)
-    with pytest.raises(FileExistsError):
-        write_output(link, TABLE, "table: 2")
-    assert (link.is_symlink(), path.read_text()) == (True, "mine")
+    assert link.is_symlink()
+    assert contents(path.parent) == {"link": "table: 2", "out": "table: 2", "out-1": "mine"}
 
 
 @pytest.mark.parametrize(("is_private", "mode"), [(False, 0o640), (True, 0o600)])
@@ -161,18 +217,24 @@ def test_check_leaves_nothing_behind(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("name", "kind"),
+    ("output", "inputs", "is_refused"),
     [
-        ("*result.json", "RUN_JSON"),
-        ("sweep.json", "SWEEP_JSON"),
-        ("sweep.csv", "SWEEP_CSV"),
-        ("tune.json", "TUNE_JSON"),
-        ("*diagnos*.json", "DIAGNOSIS_JSON"),
-        ("probe.json", "PROBE_JSON"),
+        ("logs/a.log", [], True),
+        ("s.yaml", [], True),
+        ("logs/a.json", ["logs/b.json"], True),
+        ("logs/messages", ["logs/syslog"], True),
+        ("result.json", ["logs/b.json"], False),
+        ("result.json", ["s.yaml"], False),
+        ("result", ["s.yaml", "logs"], False),
     ],
 )
-def test_outputs_of_the_last_release_are_of_exactly_their_kind(name, kind):
-    files = list(RELEASED.glob(f"*/{name}"))
-    assert files
-    for file in files:
-        assert [one for one in KINDS if is_output(file, KINDS[one])] == [kind], file
+def test_file_that_is_named_like_an_input_is_refused(tmp_path, output, inputs, is_refused):
+    (tmp_path / "logs").mkdir()
+    for name in {output, *inputs} - {"logs"}:
+        write_output(tmp_path / name, kinds.SIMULATED_LOG, "line")
+    arguments = [tmp_path / one for one in inputs], [Output("--json", tmp_path / output, TABLE)]
+    with pytest.raises(UsageError, match="named like an input") if is_refused else nullcontext():
+        check_outputs(*arguments)
+    # An earlier output of the command is no slip, whatever its name.
+    write_output(tmp_path / output, TABLE, "table")
+    check_outputs(*arguments)

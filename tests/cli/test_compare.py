@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from swimnomad.base.output_kinds import COMPARISON_JSON
-from swimnomad.base.outputs import is_output
+from swimnomad.base.seals import is_output
 from swimnomad.cli.common.output import echo_table
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import run_scenario

@@ -133,7 +133,7 @@ def test_rerun_can_write_output_to_log_directory(swimnomad):
     ("words", "message"),
     [
         (["missing"], "missing: no such file or directory"),
-        (["logs", "--json", "logs/n1.log"], "is not an earlier result of `diagnose`"),
+        (["logs", "--json", "logs/n1.log"], "is named like an input"),
         (["logs", "--json", "a", "--save-scenario", "a"], "would both write to a"),
         (["logs", "--save-scenario", "missing/a.yaml"], "directory missing does not exist"),
         (["logs", "--report", "logs/n1.log"], "logs/n1.log/report.html: not a directory"),

@@ -12,7 +12,6 @@ import pytest
 from swimnomad import Simulation
 from swimnomad.cli.root import root
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.agents.kept_files import keep_files
 from swimnomad.scenario.run import run_file
 from tests.cli.cli_support import CommandLine, fake_agent
 from tests.cli.test_record_command import ANSWERS
@@ -97,7 +96,7 @@ def plant(*names):
 
 
 @pytest.mark.parametrize(("command", "name"), list(output_parameters()))
-def test_foreign_file_is_refused_before_the_work_starts(swimnomad, command, name):
+def test_unwritable_path_is_refused_before_the_work_starts(swimnomad, monkeypatch, command, name):
     """A new option fails here until it checks its destination, or is listed in `INPUTS`."""
     if command == "tls cert create":
         swimnomad("tls ca create")
@@ -105,17 +104,19 @@ def test_foreign_file_is_refused_before_the_work_starts(swimnomad, command, name
     for victim in victims or ["out"]:
         plant(victim)
         option = name if name.startswith("--") else ""
-        outcome = swimnomad(f"{command} {ARGUMENTS[command]} {option} out")
+        with monkeypatch.context() as patch:  # Root may write to any file.
+            patch.setattr(os, "access", lambda path, mode: mode != os.W_OK or Path(path).is_dir())
+            outcome = swimnomad(f"{command} {ARGUMENTS[command]} {option} out")
         assert (outcome.status, outcome.out) == (2, ""), outcome
         assert victim in outcome.err.splitlines()[-1]
-        assert "already exists" in outcome.err or "not from a simulation" in outcome.err
+        assert "already exists" in outcome.err or "permission denied" in outcome.err
         assert Path(victim).read_text() == "mine\n"
         Path(victim).unlink()
         assert not files_in("out")
 
 
 @pytest.mark.slow
-def test_each_command_replaces_its_own_outputs(swimnomad):
+def test_each_command_replaces_its_own_outputs(swimnomad, caplog):
     pytest.importorskip("pyarrow")
     for line in (
         "run kill-one --json a --junit b --journal c --packet-json d --logs logs --report one",
@@ -132,14 +133,76 @@ def test_each_command_replaces_its_own_outputs(swimnomad):
             outcome = swimnomad(line)
             assert outcome.status == 0, outcome
     assert not list(Path().rglob(".swimnomad-*"))
+    assert not caplog.messages
 
 
-def test_output_of_another_kind_is_not_replaced(swimnomad):
-    swimnomad("run s.yaml --json result --journal journal")
-    before = files_in(".")
-    swimnomad("run s.yaml --junit result").assert_usage_error("not an earlier JUnit report")
-    swimnomad("run s.yaml --json journal").assert_usage_error("not an earlier result of `run`")
-    assert files_in(".") == before
+def test_output_of_another_kind_is_kept(swimnomad):
+    swimnomad("run s.yaml --json result")
+    earlier = Path("result").read_bytes()
+    assert swimnomad("run s.yaml --junit result").status == 0
+    assert Path("result-1").read_bytes() == earlier
+
+
+def test_collected_results_are_kept(swimnomad):
+    collected = "".join(swimnomad(f"run s.yaml --seed {seed} --json -").out for seed in (1, 2))
+    Path("all.jsonl").write_text(collected)
+    assert swimnomad("run s.yaml --seed 3 --json all.jsonl").status == 0
+    assert Path("all.jsonl-1").read_text() == collected
+
+
+def test_table_of_another_program_is_kept(swimnomad):
+    table = "model,seed,passed,true_positives,false_positives\nresnet,1,yes,10,2\n"
+    Path("mine.csv").write_text(table)
+    assert swimnomad(f"{SWEEP} --csv mine.csv").status == 0
+    assert Path("mine.csv-1").read_text() == table
+
+
+def test_notes_that_quote_a_report_are_kept(swimnomad):
+    notes = f"# Incident 4711\n{swimnomad('run s.yaml -v').out}Conclusion: mine\n"
+    Path("incident").mkdir()
+    Path("incident/report.txt").write_text(notes)
+    assert swimnomad("run s.yaml --report incident").status == 0
+    assert Path("incident/earlier-1/report.txt").read_text() == notes
+
+
+@pytest.mark.live
+@pytest.mark.real_clock
+def test_results_of_real_agents_are_kept(swimnomad):
+    swimnomad("run s.yaml --on live --json a --junit b")
+    earlier = [Path(name).read_bytes() for name in "ab"]
+    swimnomad("run s.yaml --on live --json a")
+    swimnomad("run s.yaml --junit b")
+    assert [Path(f"{name}-1").read_bytes() for name in "ab"] == earlier
+
+
+@pytest.mark.slow
+def test_job_with_restored_files_and_a_fresh_home_keeps_working(swimnomad, monkeypatch):
+    """A copy has no seals, like the files of version 0.10.0."""
+    line = "run s.yaml --json a.json --junit b.xml --journal c --logs logs --report r"
+    assert swimnomad(f"{line} --seed 1").status == 0
+    earlier = files_in(".")
+    for name, data in earlier.items():
+        Path(name).unlink()
+        Path(name).write_bytes(data)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(Path("fresh").resolve()))
+    assert swimnomad(f"{line} --seed 2").status == 0
+    later = files_in(".")
+    assert set(earlier.values()) <= set(later.values())
+    assert swimnomad(f"{line} --seed 3").status == 0
+    assert files_in(".").keys() == later.keys()
+
+
+def test_directory_with_unrelated_logs_is_refused(swimnomad):
+    plant("logs/consul.log")
+    swimnomad("run s.yaml --logs logs").assert_usage_error("consul.log is not from a simulation")
+    assert files_in("logs") == {"logs/consul.log": b"mine\n"}
+
+
+def test_json_before_a_glob_of_simulated_logs_is_refused(swimnomad):
+    swimnomad("run s.yaml --logs logs")
+    before = files_in("logs")
+    swimnomad(f"diagnose --json {' '.join(sorted(before))}").assert_usage_error("logs/node-1.log")
+    assert files_in("logs") == before
 
 
 @pytest.mark.parametrize("command", ["run", "diagnose"])
@@ -162,23 +225,20 @@ def test_report_removes_only_its_own_files(swimnomad):
 
 def test_refused_report_keeps_the_earlier_one(swimnomad):
     swimnomad("run s.yaml --report r")
-    plant("r/seed-2/report.txt")
+    Path("r/seed-2/report.txt").mkdir(parents=True)
     before = files_in("r")
     swimnomad("run s.yaml --seeds 1..2 --report r").assert_usage_error("r/seed-2/report.txt")
     assert files_in("r") == before
 
 
-@pytest.mark.parametrize("is_listed", [True, False], ids=["listed", "version 0.9.0"])
-def test_report_on_real_agents_is_moved_aside(swimnomad, is_listed):
-    plant("r/agents/notes.txt", "r/agents/node-1.log", "log")
+def test_report_on_real_agents_is_moved_aside(swimnomad, caplog):
+    plant("r/agents/notes.txt", "r/agents/node-1.log")
     Path("r/record.jsonl").write_text('{"swimnomad-record":1,"scenario":"s","backend":"live"}\n')
-    if is_listed:
-        Path("r/agents/node-1.log").rename("r/agents/mine.log")
-        keep_files({"node-1.log": Path("log")}, Path("r/agents"))
-    assert "r/earlier-1" in swimnomad("run s.yaml --report r").err
+    swimnomad("run s.yaml --report r")
+    assert "moved the earlier files to r/earlier-1" in caplog.text
     assert '"live"' in Path("r/earlier-1/record.jsonl").read_text()
     assert Path("r/earlier-1/agents/node-1.log").read_text() == "mine\n"
-    assert set(os.listdir("r/agents")) == {"notes.txt", *(["mine.log"] if is_listed else [])}
+    assert os.listdir("r/agents") == ["notes.txt"]
 
 
 def test_sweep_keeps_an_edited_scenario_in_its_report(swimnomad):
@@ -196,8 +256,8 @@ def test_recording_is_never_replaced(swimnomad):
         assert swimnomad(record).status == 0
         before = files_in(".")
         swimnomad(record).assert_usage_error("already exists")
-    swimnomad("run s.yaml --report .").assert_usage_error("record.jsonl")
-    assert files_in(".") == before
+    swimnomad("run s.yaml --report .")
+    assert Path("earlier-1/record.jsonl").read_bytes() == before["record.jsonl"]
 
 
 def test_saved_cluster_state_is_never_replaced(swimnomad):
@@ -238,9 +298,11 @@ def test_library_replaces_neither_scenarios_nor_foreign_files(swimnomad):
         sim.kill("node-1")
         sim.report("page.html")
         before = files_in(".")
-        for write, path in ((sim.save, "saved.yaml"), (sim.report, "mine")):
-            with pytest.raises(UsageError, match="already exists"):
-                write(path)
-    with pytest.raises(UsageError, match="already exists"):
-        run_file("s.yaml", journal_path="mine")
-    assert files_in(".") == before
+        with pytest.raises(UsageError, match="already exists"):
+            sim.save("saved.yaml")
+        assert files_in(".") == before
+        sim.report("mine")
+    plant("journal")
+    run_file("s.yaml", journal_path="journal")
+    assert Path("mine-1").read_text() == Path("journal-1").read_text() == "mine\n"
+    assert not Path("page.html-1").exists()

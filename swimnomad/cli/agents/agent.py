@@ -187,8 +187,7 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
         in_directories = [
             one for path in named for kind in ("*.hcl", "*.json") for one in path.glob(kind)
         ]
-        kind = AGENT_JOURNAL._replace(is_replaced=True)  # The agent renames an earlier journal.
-        output = Output("the journal", Path(journal), kind, makes_directory=True)
+        output = Output("the journal", Path(journal), AGENT_JOURNAL, makes_directory=True)
         check_outputs([*named, *in_directories], [output])
     for warning in loaded.warnings:
         click.echo(f"==> {warning}", err=True)

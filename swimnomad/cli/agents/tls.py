@@ -179,7 +179,8 @@ def _save(directory: Path, stem: str, pair: KeyPair, *, force: bool) -> Saved:
     if existing and not force:
         verb = "exists" if len(existing) == 1 else "exist"
         raise UsageError(f"{' and '.join(existing)} already {verb}; use --force to overwrite")
-    key, certificate = (kind._replace(is_replaced=force) for kind in (PRIVATE_KEY, CERTIFICATE))
+    key = PRIVATE_KEY._replace(needs_new_path=not force)
+    certificate = CERTIFICATE._replace(needs_new_path=not force)
     files = {saved.key: key, saved.certificate: certificate}
     check_outputs([], [Output("--out", *file, makes_directory=True) for file in files.items()])
     try:

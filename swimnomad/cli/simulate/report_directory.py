@@ -8,10 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
-import click
-
 from swimnomad.base import output_kinds as kinds
-from swimnomad.base.outputs import Output, check_outputs, is_output, numbered, unused_path
+from swimnomad.base.outputs import Output, check_outputs, is_replaceable, move_into, notify_kept
+from swimnomad.base.seals import was_written_as
 from swimnomad.cli.common.failures import writing
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
 
@@ -30,9 +29,6 @@ _RUN_FILES = {
     JOURNAL: kinds.SIMULATED_JOURNAL,
 }
 _SEED = re.compile(r"seed-\d+")
-_REAL_RESULT = kinds.RUN_JSON._replace(
-    pattern=rb'\{"scenario":"[^\n]*?","backend":"(?:live|hosts|compose|attach)","seed":\d'
-)
 
 
 def seed_name(seed: int | str) -> str:
@@ -55,16 +51,9 @@ def report_file(path: Path | None, kind: kinds.OutputKind) -> Output:
 
 
 def agent_files(directory: Path) -> list[Path]:
-    """Return the logs and journals of real agents that the run in a directory has saved."""
-    if not (directory / AGENTS).is_dir():
+    """Return the logs and journals of real agents in the directory of a run."""
+    if was_written_as(directory / RESULT, kinds.RUN_JSON):  # The run was simulated.
         return []
-    from swimnomad.scenario.backends.agents.kept_files import saved_files
-
-    if listed := saved_files(directory / AGENTS):
-        return listed
-    if not _is_real_run(directory):
-        return []
-    # Up to version 0.9.0, a run did not list them.
     patterns = ("*.log", "*.journal", "*.journal-[0-9]*")
     return [path for pattern in patterns for path in (directory / AGENTS).glob(pattern)]
 
@@ -72,15 +61,16 @@ def agent_files(directory: Path) -> list[Path]:
 def clear_report(
     directory: Path,
     inputs: Collection[Path],
-    outputs: Iterable[Output],
+    outputs: Collection[Output],
     stems: Collection[str] = (),
     *,
     keeps_single_run: bool = False,
 ) -> None:
     """Remove the runs that an earlier command left in a report directory.
 
-    Other files are kept, because the directory may be the user's own (`--report .`). Runs on real
-    agents cannot be repeated exactly, so they are moved to `earlier-N` instead.
+    The files are found by their names. If one of them is not proved to be an unchanged output of a
+    simulation, all are moved to `earlier-N` instead, so that the earlier report stays whole. Other
+    files are left alone, because the directory may be the user's own (`--report .`).
 
     Args:
         directory: The report directory, which need not exist.
@@ -99,30 +89,28 @@ def clear_report(
         overviews = {directory, *(run.parent for run in runs)} if runs else set()
         if not keeps_single_run and _has_run(directory):
             runs.append(directory)
-        stale = {path for run in runs for path in _own_files(run)}
-        stale |= {one / INDEX for one in overviews if is_output(one / INDEX, kinds.OVERVIEW_PAGE)}
-        # Each stale file is known to be ours, so only the check for inputs applies to it.
-        any_content = kinds.OutputKind("file", b"")
-        check_outputs(inputs, [report_file(path, any_content) for path in stale])
+        named = {one / INDEX: kinds.OVERVIEW_PAGE for one in overviews}
+        named |= {output.path: output.kind for output in outputs if output.path}
+        for run in runs:
+            named |= {run / name: kind for name, kind in _RUN_FILES.items()}
+            named |= dict.fromkeys(agent_files(run), kinds.AGENT_LOG)
+        stale = {path: kind for path, kind in named.items() if _is_regular_file(path)}
+        check_outputs(inputs, [report_file(path, kind) for path, kind in stale.items()])
         check_outputs(inputs, [output for output in outputs if output.path not in stale])
-        if any(_is_real_run(run) or agent_files(run) for run in runs):
-            _move_aside(directory, stale)
-        else:
+        if all(is_replaceable(path, kind) for path, kind in stale.items()):
             for path in stale:
                 path.unlink()
+        else:
+            earlier = move_into(directory / "earlier", stale)
+            notify_kept("the earlier files", earlier, kinds.OutputKind("report of a simulation"))
     parents = {parent for path in stale for parent in path.parents if directory in parent.parents}
     for parent in sorted(parents, reverse=True):
         with suppress(OSError):  # The directory still contains the user's own files.
             parent.rmdir()
 
 
-def _move_aside(directory: Path, files: Iterable[Path]) -> None:
-    earlier = unused_path(numbered(directory / "earlier"))
-    for path in files:
-        target = earlier / path.relative_to(directory)
-        target.parent.mkdir(parents=True, exist_ok=True)
-        path.rename(target)
-    click.echo(f"moved the earlier report on real agents to {earlier}", err=True)
+def _is_regular_file(path: Path) -> bool:
+    return path.is_file() and not path.is_symlink()
 
 
 def _earlier_seeds(directory: Path, stems: Collection[str]) -> list[Path]:
@@ -130,8 +118,7 @@ def _earlier_seeds(directory: Path, stems: Collection[str]) -> list[Path]:
     if not directory.is_dir():
         return []
     index = directory / INDEX
-    has_overview = is_output(index, kinds.OVERVIEW_PAGE)
-    links = index.read_text(encoding="utf-8", errors="replace") if has_overview else ""
+    links = index.read_text(encoding="utf-8", errors="replace") if index.is_file() else ""
     # A subdirectory that the overview does not link to is a separate report.
     scenarios = [
         path
@@ -153,26 +140,6 @@ def _subdirectories(directory: Path) -> list[Path]:
 
 def _has_run(directory: Path) -> bool:
     """Return whether `--report` has used a directory. A lone result may be that of `--json`."""
-    is_finished = is_output(directory / TEXT, kinds.RUN_TEXT)
-    return is_finished or _has_record(directory) or bool(agent_files(directory))
-
-
-def _has_record(directory: Path) -> bool:
-    """Return whether there is the record of a run. It is empty if the run never started."""
-    record = directory / RECORD_NAME
-    if record.is_file() and not record.stat().st_size:
-        return True
-    return is_output(record, kinds.SIMULATED_RECORD) or is_output(record, kinds.REAL_RECORD)
-
-
-def _is_real_run(directory: Path) -> bool:
-    has_record = is_output(directory / RECORD_NAME, kinds.REAL_RECORD)
-    return has_record or is_output(directory / RESULT, _REAL_RESULT)
-
-
-def _own_files(directory: Path) -> Iterator[Path]:
-    """Yield the files that a run has written to its directory."""
-    for name, kind in _RUN_FILES.items():
-        if _has_record(directory) if name == RECORD_NAME else is_output(directory / name, kind):
-            yield directory / name
-    yield from agent_files(directory)
+    is_finished = (directory / TEXT).is_file() and (directory / RESULT).is_file()
+    has_logs = any(was_written_as(path, kinds.AGENT_LOG) for path in agent_files(directory))
+    return is_finished or has_logs or (directory / RECORD_NAME).is_file()

@@ -104,8 +104,8 @@ if TYPE_CHECKING:
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
     help="Write report.html, record.jsonl, result.json, report.txt and the journal (or the logs and"
-    " journals of real agents) to DIR. Earlier simulations are replaced, and earlier runs on real"
-    " agents are moved to DIR/earlier-N. With multiple runs, each gets a subdirectory and"
+    " journals of real agents) to DIR. An unchanged report of a simulation is replaced, and any"
+    " other is moved to DIR/earlier-N. With multiple runs, each gets a subdirectory and"
     " index.html provides an overview.",
 )
 @option(

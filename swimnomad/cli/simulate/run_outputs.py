@@ -23,11 +23,14 @@ from swimnomad.base.output_kinds import (
     SIMULATED_CAPTURE,
     SIMULATED_JOURNAL,
     SIMULATED_RECORD,
+    OutputKind,
 )
-from swimnomad.base.outputs import STDOUT, Output, check_outputs, is_output, write_output
+from swimnomad.base.outputs import STDOUT, Output, check_outputs, write_output
 from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import DISK_FULL, error_text
+from swimnomad.scenario.spec.capabilities import capabilities
+lazy from swimnomad.base.seals import is_output
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.packet_options import PacketOptions
@@ -57,6 +60,7 @@ class RunOutputs:
     _reports: RunReports | None = field(default=None, init=False)
     """The report directory, if there are several runs."""
     _journal_bytes: int = field(default=0, init=False)
+    _is_simulated: bool = field(default=True, init=False)
     _has_apps: bool = field(default=False, init=False)
     """Whether an `app` may pass its own keys to `join`, which only the journal shows."""
 
@@ -74,12 +78,16 @@ class RunOutputs:
     def _trace_path(self) -> Path | None:
         return self.packets.json_path if self.packets else None
 
-    def check(self, inputs: Collection[Path]) -> None:
-        """Raise `UsageError` if one of the named files cannot be written."""
+    def _of_runs(self, kind: OutputKind) -> OutputKind:
+        return kind if self._is_simulated else kind.of_real_agents()
+
+    def check(self, inputs: Collection[Path], backend: str) -> None:
+        """Raise `UsageError` if one of the named files cannot be written. Call this first."""
+        self._is_simulated = capabilities(backend).is_simulated
         named = [
-            Output("--json", self.json_path, RUN_JSON),
+            Output("--json", self.json_path, self._of_runs(RUN_JSON)),
             Output("--journal", self.journal, SIMULATED_JOURNAL),
-            Output("--junit", self.junit, JUNIT),
+            Output("--junit", self.junit, self._of_runs(JUNIT)),
             Output("--packet-json", self._trace_path, PACKET_TRACE),
             Output("--pcap", self.packets.pcap_path if self.packets else None, SIMULATED_CAPTURE),
         ]
@@ -140,7 +148,6 @@ class RunOutputs:
 
     def _run_files(self, directory: Path, backend: str, scenario: Scenario) -> list[Output]:
         from swimnomad.cli.simulate.report_directory import run_files
-        from swimnomad.scenario.spec.capabilities import capabilities
 
         features = capabilities(backend)
         agents = () if features.is_simulated else scenario.cluster.node_regions
@@ -184,12 +191,12 @@ class RunOutputs:
             else:
                 saved = filter(Path.is_file, [directory / JOURNAL, *journals])
                 self._journal_bytes += sum(journal.stat().st_size for journal in saved)
-        self.unwritten.write(directory / RESULT, RUN_JSON, result.to_json() + b"\n")
+        self.unwritten.write(directory / RESULT, self._of_runs(RUN_JSON), result.to_json() + b"\n")
         self.unwritten.write(directory / TEXT, RUN_TEXT, _report_text(result))
 
     def write_json(self, data: bytes) -> None:
         """Write the results to `--json`, if it was given."""
-        self.unwritten.write(self.json_path, RUN_JSON, data + b"\n")
+        self.unwritten.write(self.json_path, self._of_runs(RUN_JSON), data + b"\n")
 
     def write_junit(
         self,
@@ -210,7 +217,7 @@ class RunOutputs:
             text = f"only {len(results)} of {total} runs have finished"
             unfinished = junit.Case("all runs finish", "error", text)
             suites.append(junit.Suite("swimnomad run", "swimnomad.run", [unfinished]))
-        self.unwritten.write(self.junit, JUNIT, junit.junit_xml(suites))
+        self.unwritten.write(self.junit, self._of_runs(JUNIT), junit.junit_xml(suites))
 
     def create_directory_of(self, file: ScenarioFile, seed: int) -> Path | None:
         """Create and return the report directory for one of several runs."""

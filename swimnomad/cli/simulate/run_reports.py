@@ -8,13 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from swimnomad.base.output_kinds import OVERVIEW_PAGE, REAL_RECORD, SIMULATED_RECORD
-from swimnomad.base.outputs import is_output
+from swimnomad.base.output_kinds import OVERVIEW_PAGE
 from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, write_page_in
 from swimnomad.cli.simulate.report_directory import INDEX, TEXT, seed_name
 from swimnomad.errors import UsageError
-from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.overview import RunSet, overview_page, run_address, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns
 
@@ -86,11 +84,10 @@ class RunReports:
 
     def _write_pages(self) -> None:
         """Generate a report for every remaining record, including those of interrupted runs."""
-        kind = SIMULATED_RECORD if capabilities(self.backend).is_simulated else REAL_RECORD
         for case in self.cases:
             for record in self._above(case.file).glob(f"{seed_name('*')}/{RECORD_NAME}"):
                 page = record.with_name(PAGE_NAME)
-                if is_output(record, kind) and not page.exists():
+                if not page.exists():
                     # UsageError: the run was interrupted before its first line was written.
                     with suppress(UsageError), self.unwritten.deferred(page):
                         write_page_in(record.parent)

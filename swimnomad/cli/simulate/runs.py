@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import files_read
-from swimnomad.base.output_kinds import SIMULATED_LOG
-from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.common.attaching import described, echo_cluster, echo_notes
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.simulate.engine_options import opened_engine
@@ -76,15 +74,14 @@ class Runs:
                 for file in self.files
             }
         fix_hash_seed(self.scenarios.values(), self._inputs)
-        self.outputs.check(self._inputs)
+        self.outputs.check(self._inputs, self.backend)
         if self.backend == "sim":
             self.outputs.omit_journals_with_keys(self.scenarios.values())
         if self.logs is not None:
-            from swimnomad.scenario.backends.sim.log_files import earlier_logs
+            from swimnomad.scenario.backends.sim.log_files import check_log_directory
 
-            earlier_logs(self.logs)
-            any_log = Output("--logs", self.logs / "NODE.log", SIMULATED_LOG, makes_directory=True)
-            check_outputs([], [any_log])
+            for scenario in self.scenarios.values():
+                check_log_directory(self.logs, self._inputs, scenario.cluster.node_regions)
         if self.skip_idle:
             for file, scenario in self.scenarios.items():
                 self.scenarios[file] = replace(scenario, skip_idle=True)

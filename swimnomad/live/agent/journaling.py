@@ -18,7 +18,7 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.base.output_kinds import AGENT_JOURNAL
-from swimnomad.base.outputs import is_output, numbered, unused_path
+from swimnomad.base.outputs import set_aside
 from swimnomad.errors import UsageError, error_text
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
@@ -36,13 +36,6 @@ ENCRYPTED_JOURNAL = (
 def fresh_seed() -> str:
     """Return an unpredictable random seed, which makes a core's journal replayable."""
     return os.urandom(SEED_BYTES).hex()
-
-
-def _set_aside(journal: Path) -> None:
-    """Rename the journal of an earlier process to `NAME-1`, or to the next free number."""
-    if is_output(journal, AGENT_JOURNAL):
-        file = journal.resolve()
-        file.rename(unused_path(numbered(file)))
 
 
 class LiveJournal:
@@ -65,7 +58,9 @@ class LiveJournal:
         path = config.gossip.journal
         self._name, self._log = config.member_name, log
         try:
-            _set_aside(Path(path))
+            if (earlier := Path(path).resolve()).is_file() and earlier.stat().st_size:
+                kept = set_aside(earlier)
+                log.write(Level.INFO, "agent", "renamed earlier journal", path=str(kept))
             self._journal: Journal | None = Journal(seed, Path(path), kind=AGENT_JOURNAL)
         except OSError as error:
             raise UsageError(f"journal {path}: cannot be written: {error_text(error)}") from None

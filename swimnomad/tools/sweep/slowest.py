@@ -11,7 +11,8 @@ from tempfile import TemporaryDirectory
 
 from swimnomad.base.names import Value
 from swimnomad.base.output_kinds import RUN_PAGE, SCENARIO
-from swimnomad.base.outputs import is_output, write_output
+from swimnomad.base.outputs import write_output
+from swimnomad.base.seals import is_output
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario

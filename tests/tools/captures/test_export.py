@@ -60,8 +60,8 @@ def test_filters_apply_and_no_text_is_printed_without_packets(command):
 def test_real_capture_is_never_replaced(command):
     Path("real.pcap").write_bytes(CONSUL.read_bytes())
     outcome = command("run", "kill-one", "--pcap", "real.pcap")
-    assert outcome.status == 2
-    assert "is not an earlier capture of a simulation" in outcome.err
+    assert outcome.status == 0
+    assert Path("real.pcap-1").read_bytes() == CONSUL.read_bytes()
 
 
 @pytest.mark.parametrize("options", [("--on", "model"), ("--seeds", "1..2")])

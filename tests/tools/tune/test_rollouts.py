@@ -9,7 +9,7 @@ import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.output_kinds import TUNE_JSON, TUNE_PAGE
-from swimnomad.base.outputs import is_output
+from swimnomad.base.seals import is_output
 from swimnomad.clusters.state.namespace import (
     HelmRelease,
     JoinService,

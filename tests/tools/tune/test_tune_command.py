@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.output_kinds import TUNE_PAGE
-from swimnomad.base.outputs import is_output
+from swimnomad.base.seals import is_output
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration

@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from swimnomad.base.output_kinds import AGENT_FILE_LIST, AGENT_JOURNAL, AGENT_LOG
-from swimnomad.base.outputs import OutputFile, is_output, write_output
+from swimnomad.base.output_kinds import AGENT_JOURNAL, AGENT_LOG
+from swimnomad.base.outputs import OutputFile
 from swimnomad.base.redaction import KnownSecrets, redact_bytes
 from swimnomad.errors import error_text
 from swimnomad.live.cluster.spec import JOURNAL
@@ -21,8 +21,6 @@ from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 
 logger = logging.getLogger(__name__)
 _ADDED, _VARIABLES = "added", "variables"
-_LIST, _LIST_HEADING = ".saved", "# Saved by swimnomad:"
-"""The file that names the saved files, since a log does not show who has saved it."""
 
 
 def node_folder(directory: Path, number: int) -> Path:
@@ -109,9 +107,6 @@ def keep_files(files: Mapping[str, Path], keep_in: Path) -> None:
     problems = []
     try:
         keep_in.mkdir(parents=True, exist_ok=True)
-        # List the files first, so that a killed process leaves none that counts as the user's.
-        names = [name for name in files if not (keep_in / name).exists()]
-        write_output(keep_in / _LIST, AGENT_FILE_LIST, "\n".join([_LIST_HEADING, *names, ""]))
     except OSError as error:
         problems.append(error)
     for name, source in files.items():
@@ -129,11 +124,3 @@ def _copy(source: Path, target: Path) -> None:
     with source.open("rb") as lines, OutputFile(target, kind) as file:
         for line in lines:
             file.write(redact_bytes(line) if is_log else line)
-
-
-def saved_files(keep_in: Path) -> list[Path]:
-    """Return the files that `keep_files` has written to a directory."""
-    if not is_output(keep_in / _LIST, AGENT_FILE_LIST):
-        return []
-    names = {_LIST, *(keep_in / _LIST).read_text(encoding="utf-8").splitlines()[1:]}
-    return [path for path in keep_in.iterdir() if path.name in names]

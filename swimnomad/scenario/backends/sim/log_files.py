@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from swimnomad.base.output_kinds import SIMULATED_LOG
-from swimnomad.base.outputs import OutputFile, is_output
+from swimnomad.base.outputs import (
+    Output,
+    OutputFile,
+    check_outputs,
+    is_replaceable,
+    move_into,
+    notify_kept,
+)
 from swimnomad.errors import UsageError, error_text
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 
@@ -17,17 +24,19 @@ BUFFERED_LINES_MAX = 100_000
 
 @contextmanager
 def logs_in(directory: Path, on_unwritten: Callable[[str], None]) -> Iterator[NodeLogs]:
-    """Write logs to `directory`, after removing those of an earlier simulation.
+    """Write logs to `directory`, from which all earlier logs are removed or moved away.
 
     If a write fails, `on_unwritten` gets a message and the run continues without logs.
 
     Raises:
-        UsageError: If the directory cannot be created, or holds logs that are not simulated.
+        UsageError: If the directory cannot be created or cleared.
     """
-    earlier = earlier_logs(directory)
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        for path in earlier:
+        if kept := _other_logs(directory):
+            # `diagnose` reads subdirectories too, unless they are hidden.
+            notify_kept("the earlier logs", move_into(directory / ".earlier", kept), SIMULATED_LOG)
+        for path in directory.glob("*.log"):
             path.unlink()
     except OSError as error:
         raise UsageError(f"--logs: {directory}: {error_text(error)}") from None
@@ -38,18 +47,27 @@ def logs_in(directory: Path, on_unwritten: Callable[[str], None]) -> Iterator[No
         files.finish()
 
 
-def earlier_logs(directory: Path) -> list[Path]:
-    """Return the logs in a directory, or raise `UsageError` if one is not from a simulation."""
+def check_log_directory(directory: Path, inputs: Collection[Path], nodes: Collection[str]) -> None:
+    """Raise `UsageError` if a directory is not writable, or its logs are not of these nodes."""
+    logs = {directory / "NODE.log", *directory.glob("*.log")}
+    check_outputs(
+        inputs, [Output("--logs", one, SIMULATED_LOG, makes_directory=True) for one in logs]
+    )
     try:
-        earlier = sorted(directory.glob("*.log"))
-        for path in earlier:
-            if not is_output(path, SIMULATED_LOG):
-                raise UsageError(
-                    f"--logs: {path} is not from a simulation; choose a directory without logs"
-                )
+        others = _other_logs(directory)
     except OSError as error:
         raise UsageError(f"--logs: {directory}: {error_text(error)}") from None
-    return earlier
+    if others and not any((directory / f"{node}.log").exists() for node in nodes):
+        raise UsageError(
+            f"--logs: {others[0]} is not from a simulation; choose a directory without logs"
+        )
+
+
+def _other_logs(directory: Path) -> list[Path]:
+    """Return the logs in a directory that are not proved to be those of a simulation."""
+    return [
+        one for one in sorted(directory.glob("*.log")) if not is_replaceable(one, SIMULATED_LOG)
+    ]
 
 
 class _LogFiles:

@@ -111,8 +111,8 @@ class CoreGossip(GossipPart):
     def _add_timers(self, activity: Activity, host: Host, side: _Side, since: float) -> None:
         """Count a node's suspicions, and find its timers that are not routine.
 
-        A probe or a connection is routine if it has started after `since`. An earlier one may have
-        lost a packet, or carry an outdated state.
+        A probe is routine if its target can answer, and if it has started after `since`. An earlier
+        probe or connection may have lost a packet, or carry an outdated state.
         """
         swim = side.nodes[host].swim
         for setting in host.timers:
@@ -124,7 +124,8 @@ class CoreGossip(GossipPart):
                     activity.suspicions += side.owner_of(swim.table.get(name)) is not None
                     continue
                 case timers.ProbeDeadline() if due - swim.config.probe_interval > since:
-                    continue
+                    if side.owner_of(swim.probe_target):
+                        continue
                 case timers.StreamDeadline(stream):
                     end = host.streams.get(stream)
                     is_reachable = end is not None and end.remote.host in side.ips

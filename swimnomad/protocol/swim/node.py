@@ -234,6 +234,11 @@ class SwimNode:
         return self._context.awareness.score
 
     @property
+    def probe_target(self) -> NodeEntry | None:
+        """The member that is being probed, if a probe is in progress."""
+        return self._prober.target
+
+    @property
     def node_count(self) -> int:
         """The number of known nodes in any state."""
         return len(self._context.table)

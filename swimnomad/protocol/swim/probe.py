@@ -108,6 +108,11 @@ class Prober:
         self._has_missed_tick = False
         self._index = 0
 
+    @property
+    def target(self) -> NodeEntry | None:
+        """The member that is being probed, if a round is in progress."""
+        return self._round.target if self._round else None
+
     def start(self) -> None:
         """Start ticking, at a random phase so that nodes do not probe in lockstep."""
         context = self._context

@@ -169,3 +169,13 @@ def test_run_waits_until_the_announcements_of_joins_are_sent(on):
     for seed in range(1, 4):
         result = run("nodes: 30, product: memberlist, start: empty", seed=seed, on=on)
         assert result.queues.broadcasts.drained_s is not None
+
+
+@pytest.mark.parametrize("on", BACKENDS)
+@pytest.mark.parametrize("seed", range(1, 6))
+def test_probe_that_outlasts_the_suspicion_of_its_target_is_waited_for(on, seed):
+    """The probe still raises the local health score when it fails."""
+    cluster, check = converged(2, "memberlist"), "health-score: {max: 0}"
+    at_rest = run(cluster, "pause: node-2", expect=[check], on=on, seed=seed)
+    longer = run(cluster, "pause: node-2", expect=[check], on=on, seed=seed, seconds=400)
+    assert at_rest.checks[0].measured == longer.checks[0].measured

@@ -10,8 +10,9 @@ from typing import NamedTuple, cast
 import msgspec
 
 from swimnomad.errors import UsageError
-lazy from swimnomad.base.redaction import REDACTED
 
+REDACTED = "<redacted>"
+"""The text that is shown in place of a secret."""
 HOST_NAME_MAX = 64
 """Length of the longest host name on Linux."""
 PORT_MAX = 65_535

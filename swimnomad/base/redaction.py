@@ -1,4 +1,7 @@
-"""Masks secrets in logs, settings and environments that we save or serve, on a best-effort basis.
+"""Masks the secrets that can be recognized in logs and settings that we save, serve or quote.
+
+Free text has no list of harmless values, so this is a best effort. For URLs and environment
+variables, `url_masking.py` and `harmless_variables.py` have such lists.
 
 Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
 """
@@ -10,7 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote
 from weakref import WeakSet
 
-REDACTED = "<redacted>"
+from swimnomad.base.names import REDACTED
+lazy from swimnomad.base.url_masking import mask_urls
 
 _WORDS = ("pass", "token", "secret", "credential", "encrypt", "auth", "key", "bearer", "cookie")
 _NAMED = re.compile(
@@ -54,8 +58,12 @@ _SECRET_VARIABLE = re.compile(
     ) [_\d]* = (?!(?:true|false|none)$)""",
     re.VERBOSE | re.IGNORECASE,
 )
-_SUSPECT_NAME = re.compile("|".join((*_WORDS, "_pwd?$", "dsn", "webhook")), re.I)
-"""Part of the name of a variable that may hold a secret. `PWD` is the shell's directory."""
+_RANDOM_WORD = re.compile(
+    r"(?<![a-z\d])(?:[a-f\d]{8}-[a-f\d-]{27}|(?=[a-z]*+\d)(?=\d*+[a-z])[a-z\d]{12,})", re.IGNORECASE
+)
+"""A UUID, or a long mixture of letters and digits."""
+_SOURCE_NAME = re.compile(r"[\w.-]++:(?!//)(?P<secret>.+)@")
+"""The password in a data source name, such as `user:password@tcp(db)/name`."""
 _SECRET_LENGTH_MIN = 4
 _PIECE = re.compile(r".{4,67}$|.{64}", re.MULTILINE)
 """Part of a secret, which is still found in one line or in a truncated message."""
@@ -84,6 +92,9 @@ def _secrets_in(variables: Mapping[str, str]) -> Iterator[str]:
         if _SECRET_VARIABLE.match(f"{name}={value}"):
             yield value
             yield from re.split(r"""[\s"'\\]""", value)  # A pattern masks only its first word.
+        yield from _RANDOM_WORD.findall(value)
+        if found := _SOURCE_NAME.match(value):
+            yield found["secret"]
         for pattern in (_NAMED, _HEADER):
             yield from (found["secret"] for found in pattern.finditer(value))
         for found in _USER.finditer(value):
@@ -91,27 +102,32 @@ def _secrets_in(variables: Mapping[str, str]) -> Iterator[str]:
             yield from (password, unquote(password))
 
 
-def redact(text: str) -> str:
-    """Mask tokens, keys, passwords and the credentials in URLs. Call this before truncating."""
+def redact(text: str, *, of_program: bool = False) -> str:
+    """Mask tokens, keys, passwords and most of each URL. Call this before truncating.
+
+    Set `of_program` for the text of a scenario's own program, to keep its requests to other nodes.
+    """
     text = _USER.sub(_masked, text)
     # The two conditions spare most log lines the slow patterns.
     if any(map(text.lower().__contains__, _WORDS)):
         for pattern in (_NAMED, _HEADER, _COOKIE):
             text = pattern.sub(_masked, text)
     text = _KEY.sub(_masked, text) if _PADDING.search(text) else text
+    text = mask_urls(text, keeps_nodes=of_program) if "/" in text else text
     # This comes last, since a secret such as `password` would hide the name of another.
     return _without_known(text) if _known else text
 
 
-def redact_bytes(data: bytes) -> bytes:
+def redact_bytes(data: bytes, *, of_program: bool = False) -> bytes:
     """Apply `redact` to UTF-8, and keep any invalid bytes."""
-    return redact(data.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+    text = redact(data.decode(errors="surrogateescape"), of_program=of_program)
+    return text.encode(errors="surrogateescape")
 
 
 def redact_variable(name: str, value: str) -> str:
-    """Apply `redact` to a named value, and mask all of it if the name is that of a secret."""
+    """Apply `redact` to a program's setting, and mask all of it if the name is a secret's."""
     is_secret = len(value) >= _SECRET_LENGTH_MIN and _SECRET_VARIABLE.match(f"{name}={value}")
-    return REDACTED if is_secret else redact(value)
+    return REDACTED if is_secret else redact(value, of_program=True)
 
 
 def redact_arguments(words: Sequence[str]) -> tuple[str, ...]:
@@ -124,16 +140,8 @@ def redact_arguments(words: Sequence[str]) -> tuple[str, ...]:
         elif before.startswith("-") and "=" not in before and not word.startswith("-"):
             masked.append(redact_variable(before.replace("-", "_"), word))
         else:
-            masked.append(redact(word))
+            masked.append(redact(word, of_program=True))
     return tuple(masked)
-
-
-def redact_environment(variables: Mapping[str, str]) -> dict[str, str]:
-    """Mask a process's environment. Nothing is run with it, so a doubtful value is masked too."""
-    return {
-        name: REDACTED if _SUSPECT_NAME.search(name) else redact(value)
-        for name, value in variables.items()
-    }
 
 
 def _without_known(text: str) -> str:

@@ -12,7 +12,7 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import REDACTED, Value
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, PRODUCTS
@@ -23,6 +23,8 @@ BUILT_IN = tuple(product.name for product in PRODUCTS if product.launcher)
 """The products that can be started."""
 SEEDS_MAX = 3
 """Number of nodes in `{seeds}`."""
+ENVIRONMENT = "environment"
+"""The value of `env-from` that names no file."""
 PLACEHOLDERS = ("name", "number", "address", "port", "seeds", "seed", "peers", "peer", "data")
 
 
@@ -50,6 +52,9 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     restart_after: Annotated[float, "duration"] | None = None
     """The time after which the command starts again if it exits. By default, that is an error."""
     env: dict[str, str] = msgspec.field(default_factory=dict)
+    env_from: str = ""
+    """The file in `directory` that has the masked values of `env`, or `environment`. The loader
+    sets it to the file that has the program."""
     directory: str = ""
     """The working directory. The loader resolves it against the file's own directory."""
     timeout: Annotated[float, "duration"] | None = None
@@ -99,9 +104,22 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         ]
         return [shlex.join(line) for line in lines if line]
 
+    @property
+    def masked_variables(self) -> list[str]:
+        """The names in `env` whose values must still be looked up."""
+        return [name for name, text in self.env.items() if self.env_from and text == REDACTED]
+
     def environment(self, values: Placeholders) -> dict[str, str]:
-        """Return `env` with its placeholders replaced."""
-        return {name: ",".join(expand([text], values)) for name, text in self.env.items()}
+        """Return `env` with its placeholders replaced, and with masked values from our own.
+
+        Raises:
+            UsageError: If one is not set, which can happen on a remote worker.
+        """
+        variables = {name: ",".join(expand([text], values)) for name, text in self.env.items()}
+        try:
+            return variables | {name: os.environ[name] for name in self.masked_variables}
+        except KeyError as error:
+            raise UsageError(f"the environment variable {error} is not set") from None
 
     def check_directory(self) -> None:
         """Raise `UsageError` if the working directory is missing."""

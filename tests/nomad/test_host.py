@@ -10,7 +10,7 @@ from swimnomad.nomad.interfaces.host import FileSystem, describe_host, describe_
 from tests.agent_world import FACTS
 
 
-def test_only_secrets_are_redacted() -> None:
+def test_only_harmless_variables_are_shown() -> None:
     """host-12, host-13"""
     hidden = (
         "VAULT_TOKEN",
@@ -26,16 +26,21 @@ def test_only_secrets_are_redacted() -> None:
         "CONSUL_HTTP_AUTH",
         "SWIMNOMAD_GOSSIP_KEY",
         "SENTRY_DSN",
+        "NOMAD_LICENSE",
+        "GITHUB_PAT",
+        "CI_JOB_JWT",
+        "LC_ANYTHING",
+        "OPTIONS",
     )
-    shown = {"PATH": "/usr/bin:/bin", "PWD": "/srv", "OLDPWD": "/", "OPTIONS": "a=b", "EMPTY": ""}
+    shown = {"PATH": "/usr/bin:/bin", "PWD": "/srv", "LANG": "C.UTF-8", "JOURNAL_STREAM": "9:10"}
     environment = {**dict.fromkeys(hidden, "s3cret"), **shown}
     facts = msgspec.structs.replace(FACTS, environment=environment)
     assert describe_host(facts).environment == {**dict.fromkeys(hidden, "<redacted>"), **shown}
 
 
 def test_secret_inside_a_value_is_redacted() -> None:
-    facts = msgspec.structs.replace(FACTS, environment={"DATABASE_URL": "postgres://u:s3cret@db/x"})
-    assert describe_host(facts).environment == {"DATABASE_URL": "postgres://<redacted>@db/x"}
+    facts = msgspec.structs.replace(FACTS, environment={"PATH": "/bin:token=s3cret"})
+    assert describe_host(facts).environment == {"PATH": "/bin:token=<redacted>"}
 
 
 def test_disk_sizes_are_whole_mib() -> None:

@@ -28,6 +28,8 @@ MESSAGES = [
     f'[WARN]  agent: Failed to install key: key={KEY} error="timeout"',
     f"[ERROR] agent.server.connect: login failed: url=https://admin:{PASSWORD}@example.com:8200",
     f"[ERROR] agent: cannot log in with password={PASSWORD}",
+    f"[ERROR] agent.http: Request error: method=GET url=/v1/acl/info/{TOKEN} from=10.0.0.9:41234",
+    f'[WARN]  agent: watch failed: error="Post https://hooks.example.com/T0/{PASSWORD}: timeout"',
 ]
 LINES = [f"2026-03-01T10:00:0{second}.000Z {text}" for second, text in enumerate(MESSAGES)]
 
@@ -204,10 +206,10 @@ def test_saved_scenario_has_no_secrets_of_its_program(tmp_path):
     (tmp_path / "s.yaml").write_text(json.dumps({"cluster": {"nodes": 2, "program": program}}))
     text = shareable_yaml(load_scenario(tmp_path / "s.yaml", "hosts"), f"Found with token={TOKEN}")
     assert_no_secret(text)
-    assert "# Secrets were replaced" in text
-    (tmp_path / "s.yaml").write_text(text)
-    saved = load_scenario(tmp_path / "s.yaml", "hosts").cluster.program
-    assert (saved.command[-2:], saved.env["LOCK_KEY"]) == (("-n", "3"), "lease")
+    assert "# Secrets in commands and URLs are <redacted>" in text
+    (tmp_path / "saved.yaml").write_text(text)
+    saved = load_scenario(tmp_path / "saved.yaml", "hosts").cluster.program
+    assert (saved.command[-2:], saved.env) == (("-n", "3"), program["env"])
 
 
 def test_script_and_lab_omit_the_gossip_key(tmp_path):

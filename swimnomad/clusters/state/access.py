@@ -234,12 +234,12 @@ class Access:
         text = self.credentials.masked(body[:_MASKED_BYTES_MAX].decode(errors="replace"))
         return redact(" ".join(text[: 10 * _EXCERPT].split()))[:_EXCERPT]
 
-    def redirect_target(self, reply: Reply) -> str:
-        """Return where a reply redirects to, or an empty string. A query may hold secrets."""
+    def redirect_target(self, reply: Reply, path: str = "") -> str:
+        """Return where a reply redirects to, without `path` and the query; or an empty string."""
         if not HTTPStatus.MULTIPLE_CHOICES <= reply.status < HTTPStatus.BAD_REQUEST:
             return ""
-        location = reply.headers.get("location", "")
-        return self.excerpt(re.split("[?#]", location)[0].encode())
+        target = re.split("[?#]", reply.headers.get("location", ""))[0]
+        return self.excerpt((target.removesuffix(path.partition("?")[0]) or target).encode())
 
     def _names_to_verify(self, url: str, pool: str) -> list[str]:
         """Return the names to try. An agent's certificate rarely has its IP address."""

@@ -9,7 +9,7 @@ import ssl
 from functools import cached_property
 from pathlib import Path
 
-from swimnomad.base.redaction import REDACTED
+from swimnomad.base.names import REDACTED
 from swimnomad.base.texts import decode_text, read_file
 from swimnomad.clusters.trust import Trust, make_context
 from swimnomad.errors import UsageError

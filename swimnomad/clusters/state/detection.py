@@ -106,8 +106,8 @@ async def _has_fingerprint(product: Product, url: str) -> bool:
             raise NoReply("answered", "it expects TLS; use https://")
         if reply.status == HTTPStatus.UNAUTHORIZED:
             raise NoReply("answered", _password_problem(product, was_sent=with_password))
-        if target := access.redirect_target(reply):  # Its body may quote the path.
-            targets.append(target.removesuffix(path.partition("?")[0]) or target)
+        if target := access.redirect_target(reply, path):  # Its body may quote the path.
+            targets.append(target)
         elif product.api.is_fingerprint(path, reply.status, reply.body):
             return True
     if len(targets) == len(product.api.fingerprints):

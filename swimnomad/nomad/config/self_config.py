@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.base.durations import duration_text
-from swimnomad.base.redaction import REDACTED
+from swimnomad.base.names import REDACTED
 from swimnomad.nomad.config.agent import AgentConfig, Service
 from swimnomad.nomad.config.blocks import ServerJoin
 from swimnomad.nomad.config.keys import Block, Key, KeyKind

@@ -10,8 +10,8 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Mapping
 
+from swimnomad.base.harmless_variables import masked_environment
 from swimnomad.base.names import Value
-from swimnomad.base.redaction import redact_environment
 from swimnomad.nomad.api.agents import DiskUse, HostData
 
 SKIPPED_FILE_SYSTEMS = frozenset(
@@ -70,7 +70,7 @@ def describe_host(facts: HostFacts) -> HostData:
         network=tuple(describe_interface(*interface) for interface in facts.interfaces),
         resolv_conf=facts.resolv_conf,
         hosts=facts.hosts,
-        environment=redact_environment(facts.environment),
+        environment=masked_environment(facts.environment),
         disk={
             disk.path: DiskUse(
                 disk.total_bytes // _MIB, (disk.total_bytes - disk.available_bytes) // _MIB

@@ -326,7 +326,7 @@ class _Parser:
                 return cluster
             from swimnomad.scenario.files.program_file import with_files
 
-            return with_files(cluster, self._folder, self._reader)
+            return with_files(cluster, self._reader)
         if key == "network":
             return self._network(found)
         if key == "steps":

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from msgspec.structs import replace
 
-from swimnomad.base.redaction import (
-    REDACTED,
-    KnownSecrets,
-    redact,
-    redact_arguments,
-    redact_variable,
-)
+from swimnomad.base.harmless_variables import is_harmless_for_program
+from swimnomad.base.names import REDACTED
+from swimnomad.base.redaction import KnownSecrets, redact, redact_arguments
 from swimnomad.products.launch import NodeRequest
-from swimnomad.products.program import Program
+from swimnomad.products.program import ENVIRONMENT, Program
 from swimnomad.protocol.gossip_keys import encode_key
+from swimnomad.scenario.files.program_variables import original_variables
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import map_steps
@@ -25,17 +23,30 @@ def shareable_yaml(scenario: Scenario, comment: str = "") -> str:
     """Return `to_yaml` of a scenario without its secrets. The comment says what was replaced."""
     keyless = without_keys(scenario)
     cluster = keyless.cluster
-    masked = replace(
+    shown = redact(comment, of_program=True)
+    notes = ["The gossip keys were replaced with public ones."] if keyless != scenario else []
+
+    def masked(program: Program, key: str) -> Program:
+        without_values = _masked_variables(program, key, shown)
+        if without_values.env_from == ENVIRONMENT:
+            notes.append(f"Before a run, export each variable that is {REDACTED} in `env`.")
+        elif without_values.env_from:
+            notes.append(f"A run reads the values that are {REDACTED} in `env` from `env-from`.")
+        with KnownSecrets(program.env):
+            result = _masked_commands(without_values)
+        if result != without_values:
+            notes.append(f"Secrets in commands and URLs are {REDACTED}. Restore them before a run.")
+        return result
+
+    cluster = replace(
         cluster,
-        program=cluster.program and _masked_program(cluster.program),
-        programs={name: _masked_program(one) for name, one in cluster.programs.items()},
+        program=cluster.program and masked(cluster.program, "cluster.program"),
+        programs={
+            name: masked(one, f"cluster.programs.{name}") for name, one in cluster.programs.items()
+        },
     )
-    notes = [redact(line) for line in comment.splitlines()]
-    if keyless != scenario:
-        notes.append("The gossip keys were replaced with public ones.")
-    if masked != cluster:
-        notes.append(f"Secrets were replaced with {REDACTED}. Restore those that a program needs.")
-    return to_yaml(replace(keyless, cluster=masked), "\n".join(notes))
+    lines = [*shown.splitlines(), *dict.fromkeys(notes)]
+    return to_yaml(replace(keyless, cluster=cluster), "\n".join(lines))
 
 
 def without_keys(scenario: Scenario) -> Scenario:
@@ -54,17 +65,41 @@ def without_keys(scenario: Scenario) -> Scenario:
     return replace(scenario, cluster=replaced(cluster), steps=steps)
 
 
-def _masked_program(program: Program) -> Program:
-    with KnownSecrets(program.env):
-        return replace(
-            program,
-            env={name: redact_variable(name, value) for name, value in program.env.items()},
-            command=redact_arguments(program.command),
-            args=redact_arguments(program.args),
-            members=_masked_request(program.members),
-            leader=program.leader and _masked_request(program.leader),
-        )
+def _masked_variables(program: Program, key: str, comment: str) -> Program:
+    """Mask a program's `env`, and set `env-from` to where a run finds the values again."""
+    hidden = {
+        name: value
+        for name, value in program.env.items()
+        if not (is_harmless_for_program(name, value) or _is_set_in(comment, name, value))
+    }
+    if not hidden:
+        return replace(program, env_from="")
+    # An option or an edit may have changed a value since the file was read.
+    original = original_variables(program, key)
+    is_in_file = all(original.get(name, REDACTED) == value for name, value in hidden.items())
+    return replace(
+        program,
+        env=program.env | dict.fromkeys(hidden, REDACTED),
+        env_from=program.env_from if original and is_in_file else ENVIRONMENT,
+    )
+
+
+def _is_set_in(comment: str, name: str, value: str) -> bool:
+    """Return whether a comment already shows a variable, as the value of a sweep's `--set`."""
+    setting = re.escape(f".env.{name}={value}")
+    return value != REDACTED and bool(re.search(rf"{setting}(?![^\s,])", comment))
+
+
+def _masked_commands(program: Program) -> Program:
+    return replace(
+        program,
+        command=redact_arguments(program.command),
+        args=redact_arguments(program.args),
+        members=_masked_request(program.members),
+        leader=program.leader and _masked_request(program.leader),
+    )
 
 
 def _masked_request[Request: NodeRequest](request: Request) -> Request:
-    return replace(request, url=redact(request.url), command=redact_arguments(request.command))
+    url = redact(request.url, of_program=True)
+    return replace(request, url=url, command=redact_arguments(request.command))

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from swimnomad.base.inputs import note_input
+from swimnomad.base.names import REDACTED
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.errors import ConfigError
 from swimnomad.products.program import BUILT_IN, Program
 from swimnomad.scenario.files.outside import unquoted_outside
+from swimnomad.scenario.files.program_variables import with_variables
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate_programs import definition_problems
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -47,16 +50,17 @@ def read_program(path: Path) -> Program:
     reader = Reader(str(path), path.parent)
     program: Program = reader.read(compose(data, str(path), "a program file"), Program, "program")
     reader.report(definition_problems(program, "program"))
-    return _located(program, path.parent)
+    return _located(program, "program", reader)
 
 
-def with_files(cluster: ScenarioCluster, folder: Path | None, reader: Reader) -> ScenarioCluster:
-    """Load the program files that a cluster names, and resolve working directories."""
+def with_files(cluster: ScenarioCluster, reader: Reader) -> ScenarioCluster:
+    """Load the program files that a cluster names, and resolve what its programs refer to."""
+    folder = reader.folder
 
     def resolved(program: Program, key: str) -> Program:
         name = program.product
         if not name.lower().endswith(_ENDINGS):
-            return program if folder is None else _located(program, folder)
+            return _located(program, key, reader)
         if folder is None:
             reader.fail_at(key, f"cannot load {name!r}, because the scenario is not in a file")
         if program != Program(product=name):
@@ -77,7 +81,14 @@ def with_files(cluster: ScenarioCluster, folder: Path | None, reader: Reader) ->
     )
 
 
-def _located(program: Program, folder: Path) -> Program:
-    if not program.commands:
-        return program
-    return replace(program, directory=str((folder / program.directory).absolute()))
+def _located(program: Program, key: str, reader: Reader) -> Program:
+    """Resolve a program's directory and its masked variables, and note the file that has them."""
+    if reader.folder is not None and program.commands:
+        program = replace(program, directory=str((reader.folder / program.directory).absolute()))
+    if program.env_from:
+        return with_variables(program, key, reader)
+    # A file from version 0.10.0 has masked values without `env-from`, and runs with that text.
+    if program.env and REDACTED not in program.env.values() and os.path.isfile(reader.source):
+        origin = os.path.relpath(os.path.realpath(reader.source), Path(program.directory).resolve())
+        return replace(program, env_from=origin)
+    return program

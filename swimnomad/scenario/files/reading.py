@@ -99,7 +99,7 @@ class Reader:
         self.lines: dict[str, int] = {}
         self._aliases: dict[str, str] = {}
         """Maps each field's dotted name, including aliases, to the name used in the file."""
-        self._source = source
+        self.source = source
         # With a built-in scenario, only the user can have named another file.
         is_built_in = folder is not None and folder.resolve().is_relative_to(library_folder())
         self.quotable = None if is_trusted or is_built_in else folder
@@ -140,7 +140,7 @@ class Reader:
 
     def _error(self, line: int, key: str, text: str) -> InvalidFile:
         problem = printable(redact(f"{key}: {text}"))
-        return InvalidFile([(line, f"{self._source}:{line}: {problem}")])
+        return InvalidFile([(line, f"{self.source}:{line}: {problem}")])
 
     def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
         """Return the values of a mapping by key. An empty value is an empty mapping."""

@@ -132,7 +132,7 @@ def definition_problems(program: Program, key: str, names: Iterable[str] = ()) -
             yield Problem(f"{key}.env", f"invalid variable name {name!r}")
     yield from _command(program.command, f"{key}.command")
     yield from _texts(program.args, f"{key}.args")
-    yield from _texts((program.binary, program.directory), key)
+    yield from _texts((program.binary, program.directory, program.env_from), key)
     yield from _texts(program.env.values(), f"{key}.env")
     yield from _members(program.members, f"{key}.members")
     if leader := program.leader:

@@ -101,7 +101,7 @@ def _describe(action: Action | None, start: int) -> str:
         return "nothing more happened"
     end = start + SHOWN_BEFORE + SHOWN_AFTER
     # A secret is recognised only as a whole.
-    text = redact(action.content.decode("latin-1"))
+    text = redact(action.content.decode("latin-1"), of_program=True)
     shown = f"{'…' if start else ''}{text[start:end]}{'…' if text[end:] else ''}"
     return printable(f"{action.node} {action.verb} {shown!r} at {action.time:.6f} s")
 

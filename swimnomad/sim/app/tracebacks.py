@@ -55,9 +55,9 @@ def describe(error: BaseException) -> ErrorText:
     frames = zip(report.stack, traceback.walk_tb(error.__traceback__), strict=False)
     report.stack[:] = [shown for shown, (frame, _) in frames if not _is_library(frame)]
     kind = type(error).__name__
-    headline = ": ".join([kind, *redact(message_of(error)).splitlines()[:1]])
+    headline = ": ".join([kind, *redact(message_of(error), of_program=True).splitlines()[:1]])
     origin = "".join(f" in {last.name}, line {last.lineno}" for last in report.stack[-1:])
-    text = printable(redact("".join(report.format())), keep="\n").rstrip()
+    text = printable(redact("".join(report.format()), of_program=True), keep="\n").rstrip()
     return ErrorText(printable(headline), printable(kind + origin), text)
 
 

@@ -19,7 +19,7 @@ import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.base.redaction import redact_variable
+from swimnomad.base.redaction import KnownSecrets, redact_variable
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, UsageError
@@ -66,7 +66,8 @@ class Setting(Value, frozen=True):
         """The setting as it is shown and saved. A number distinguishes values with a secret."""
         values = []
         for number, value in enumerate(self.values, 1):
-            shown = redact_variable(self.key, value)
+            with KnownSecrets({"": value} if ".env." in self.key else {}):
+                shown = redact_variable(self.key, value)
             values.append(f"{shown}#{number}" if shown != value and len(self.values) > 1 else shown)
         return type(self)(self.key, tuple(values))
 

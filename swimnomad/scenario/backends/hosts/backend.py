@@ -99,7 +99,7 @@ class HostsBackend(AgentsBackend):
 
     def _on_error(self, name: str, headline: str, details: ProgramFailed) -> None:
         if not self._facts.apps.errors:  # The run ends at the first.
-            headline = printable(redact(headline))[:TAIL_WIDTH]
+            headline = printable(redact(headline, of_program=True))[:TAIL_WIDTH]
             origin = headline.partition(":")[0]
             error = AppError(name, round(self.now, 6), headline, origin, str(details))
             self._stream.emit(AppFailed(self.now, error))

@@ -237,7 +237,7 @@ class HostNode(ProgramNode):
             self.note_line(line)
             plain = without_colours(line) if self.program.command else ""
             if self.program.test:
-                self.on_output(redact(plain))
+                self.on_output(redact(plain, of_program=True))
             if found := _ASSERTION.fullmatch(plain):
                 self.on_error(found[1], self.error("logged a failed assertion"))
             elif has_thread_crashed and (found := _EXCEPTION.fullmatch(plain)):

@@ -250,7 +250,7 @@ class AppCluster(SimCluster):
             case Log(level, logger, text):
                 if name in self._readers:
                     self._readers[name].read_output(text)
-                for line in redact(text).splitlines():
+                for line in redact(text, of_program=True).splitlines():
                     emit(AppLogged(now, name, level, f"{logger}: {line}", line))
                     if self._logs is not None:
                         self._logs.note_app(name, level, f"{logger}: {line}")

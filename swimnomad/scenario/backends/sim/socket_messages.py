@@ -55,7 +55,7 @@ def describe_content(head: bytes, way: Way) -> str:
         if head[0] in _TLS_RECORDS and head[1:3] in _TLS_VERSIONS:
             return f"(TLS {_TLS_RECORDS[head[0]]})"
     # Escape invalid bytes only after redacting, because a backslash would end a secret.
-    masked = redact_bytes(head)
+    masked = redact_bytes(head, of_program=True)
     text = printable(masked.decode(errors="backslashreplace")[: TEXT_MAX + 1])
     return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "…"
 

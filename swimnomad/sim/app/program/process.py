@@ -119,7 +119,7 @@ class ChildProcess:
         headline = f"{kind}: the program {problem}"
         lines = "".join(f"\n    {line}" for line in self._tail)
         ending = f"The end of its output:{lines}" if lines else "It printed nothing."
-        text = printable(redact(f"{headline}\n{ending}"), keep="\n")
+        text = printable(redact(f"{headline}\n{ending}", of_program=True), keep="\n")
         return Fail(ProgramError(ErrorText(headline, headline, text)))
 
 

@@ -25,6 +25,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ import trio
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.raft_wiring import LiveConsensus
+from swimnomad.live.rpc.dialling import dial_tcp
 from swimnomad.live.rpc.raft.transport import RaftTransport
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.storage.raft_directory import DiskStore
@@ -110,7 +112,8 @@ class Server:
         self._ready = trio.Event()
 
     def _make_transport(self, inbox: Inbox) -> RaftTransport:
-        self.transport = RaftTransport(inbox, source_host=self.hosts[self.name])
+        dial = partial(dial_tcp, source_host=self.hosts[self.name])
+        self.transport = RaftTransport(inbox, dial=dial)
         return self.transport
 
     async def run(self) -> None:

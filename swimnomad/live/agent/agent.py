@@ -37,6 +37,7 @@ from swimnomad.live.logs.log import AgentLog, Level, level_of
 from swimnomad.live.logs.packet_trace import PacketTrace
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.live.storage.identity import (
     hold_client_dir,
     keep_keys,
@@ -102,7 +103,14 @@ class LiveAgent:
         shim: FaultShim | None = None
         if config.gossip.allow_faults:
             shim = FaultShim(random.Random())
-        self._rpc = RpcEnds(config, self._tls, log, shim)
+        enforces_acls = config.acl.enabled and config.acl.enforced
+        self._guard = PeerGuard(
+            lambda: enforces_acls and not self._tls.rpc_server.required,
+            partial(log.write, Level.WARN, "agent"),
+            # Anyone can ask a server to join an address, but not change a client's servers.
+            trusts_other_hosts=not config.server.enabled,
+        )
+        self._rpc = RpcEnds(config, self._tls, log, self._guard, shim)
         resources.callback(self._rpc.close)
         config = msgspec.structs.replace(config, tls=self._shown_tls(config))
         self.raft: RaftServer | None = None
@@ -177,7 +185,7 @@ class LiveAgent:
             )
         self._first = [start]
         self.endpoint = GossipEndpoint(
-            self.core, sockets, first=self._first, shim=shim, witnesses=witnesses
+            self.core, sockets, first=self._first, shim=shim, guard=self._guard, witnesses=witnesses
         )
         if self._snapshot is not None:
             self.endpoint.hub.listen(self._snapshot.note)

@@ -16,6 +16,7 @@ import trio
 from swimnomad.base.names import Address
 from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.logs.log import AgentLog, level_of
+from swimnomad.live.rpc.dialling import dial_tcp
 from swimnomad.live.rpc.faulty_stream import faulty_dial
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.links import PeerLinks
@@ -26,6 +27,7 @@ from swimnomad.live.rpc.raft.transport import RaftTransport
 from swimnomad.live.rpc.remote import PoolRemote
 from swimnomad.live.rpc.service import Level
 from swimnomad.live.runtime.inbox import Inbox
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.live.tls.names import names_of, role_name
 from swimnomad.nomad.agent import Agent
@@ -52,9 +54,10 @@ class RpcEnds:
         config: AgentConfig,
         tls: AgentTls,
         log: AgentLog,
+        guard: PeerGuard,
         faults: FaultShim | None = None,
     ) -> None:
-        """Bind the RPC port on a server. If given, `faults` applies to all connections.
+        """Bind the RPC port on a server. `guard` and `faults` apply to all connections.
 
         Raises:
             UsageError: If the RPC address cannot be bound.
@@ -72,19 +75,14 @@ class RpcEnds:
         # By default all loopback connections come from 127.0.0.1, which would hide the caller and
         # make all agents share one per-client connection limit.
         is_loopback = ipaddress.ip_address(bind.host).is_loopback
-        self._source_host = bind.host if is_loopback else None
+        dial = partial(dial_tcp, source_host=bind.host if is_loopback else None, guard=guard)
+        self._guard = guard
         self._faults = faults
-        self._dial = None if faults is None else faulty_dial(faults, self._source_host)
+        self._dial = dial if faults is None else faulty_dial(faults, dial)
         self._region = config.region
         self._checks_roles = config.tls.verify_server_hostname
         self._raft: RaftTransport | None = None
-        self._pool = Pool(
-            self._limits,
-            tls.rpc_client,
-            source_host=self._source_host,
-            log=self._log,
-            dial=self._dial,
-        )
+        self._pool = Pool(self._limits, tls.rpc_client, log=self._log, dial=self._dial)
         self.remote = PoolRemote(self._pool)
 
     def raft_transport(self, inbox: Inbox, protocol: int) -> RaftTransport:
@@ -99,7 +97,6 @@ class RpcEnds:
             protocol=protocol,
             region=self._region,
             tls=self._tls.rpc_client,
-            source_host=self._source_host,
             log=self._log_raft,
             dial=self._dial,
         )
@@ -127,6 +124,7 @@ class RpcEnds:
             raft=None if self._raft is None else self._serve_raft,
             log=self._log,
             faults=self._faults,
+            guard=self._guard,
         )
         await nursery.start(serve)
 

@@ -25,6 +25,7 @@ from swimnomad.live.gossip.bind import family_of
 from swimnomad.live.gossip.counters import EndpointCounters
 from swimnomad.live.gossip.forking import close_on_fork
 from swimnomad.live.runtime.inbox import Inbox
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 
 if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
@@ -103,7 +104,9 @@ class Connection:
 
     # The connection's own task.
 
-    async def run_outbound(self, source: str | None, note_connected: NoteConnected | None) -> None:
+    async def run_outbound(
+        self, source: str | None, guard: PeerGuard | None, note_connected: NoteConnected | None
+    ) -> None:
         """Connect, optionally from the address `source`, and run the connection until it ends."""
         sock: socket.socket | None = None
         try:
@@ -111,7 +114,7 @@ class Connection:
                 if self.faults is not None:
                     await self.faults.hold_stream(False, self.remote.host, b"")
                 sock = open_towards(self.remote, source)
-                await _connect(sock, self.remote)
+                await _connect(sock, self.remote, guard)
             if sock is not None and not self._opening.cancelled_caught:
                 if note_connected is not None:
                     note_connected(self.stream)
@@ -238,7 +241,7 @@ def open_towards(to: Address, source: str | None) -> socket.socket:
     return sock
 
 
-async def _connect(sock: socket.socket, to: Address) -> None:
+async def _connect(sock: socket.socket, to: Address, guard: PeerGuard | None) -> None:
     try:
         code = sock.connect_ex((to.host, to.port))
         if code == _CONNECTING:
@@ -246,6 +249,8 @@ async def _connect(sock: socket.socket, to: Address) -> None:
             code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if code != 0:
             raise OSError(code, os.strerror(code))
+        if guard is not None:
+            await guard.check_server(sock)
     except OSError as error:
         raise _DialError(f"dial tcp {to}: connect: {error_text(error)}") from None
 

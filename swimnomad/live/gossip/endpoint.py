@@ -30,6 +30,7 @@ from swimnomad.live.runtime.alarm import TICK, Alarm, AlarmClock, round_up
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.runtime.operations import Operations
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.live.runtime.timers import TimerHeap
 from swimnomad.protocol.serf.timers import ROUTINE_TIMERS
 from swimnomad.protocol.swim.effects import (
@@ -82,6 +83,7 @@ class GossipEndpoint:
         first: The core's first inputs; by default `Start` with the bound address.
         limits: Queue and batch limits.
         shim: The fault shim; None unless fault injection is enabled.
+        guard: Decides which local users may be peers; None admits all.
         witnesses: Called with every `(now, input, effects)` before the effects are carried out.
         grid: Periodic work, such as a probe, starts at a multiple of this many seconds. Endpoints
             in one process then share wake-ups, which cost more than the work: the CPU caches are
@@ -96,6 +98,7 @@ class GossipEndpoint:
         first: Sequence[object] = (),
         limits: EndpointLimits | None = None,
         shim: FaultShim | None = None,
+        guard: PeerGuard | None = None,
         witnesses: Sequence[Witness] = (),
         grid: float = TICK,
     ) -> None:
@@ -122,10 +125,16 @@ class GossipEndpoint:
         """Deferrable timers waiting to be moved to `_timers`."""
         self._operations = Operations()
         self._udp = DatagramPort(
-            sockets.udp, self.counters, self._limits.datagrams_per_wake, self._remark
+            sockets.udp, self.counters, self._limits.datagrams_per_wake, self._remark, guard
         )
         self._streams = StreamTable(
-            sockets.address, self._inbox, self.counters, self._limits.streams, shim, self._remark
+            sockets.address,
+            self._inbox,
+            self.counters,
+            self._limits.streams,
+            shim,
+            guard,
+            self._remark,
         )
         self._send: Handover = self._udp.send
         self._deliver: Handover = self._take_datagram

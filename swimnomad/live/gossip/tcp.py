@@ -13,6 +13,7 @@ from swimnomad.live.gossip.connection import Connection, NoteConnected, StreamLi
 from swimnomad.live.gossip.counters import AcceptFailed, EndpointCounters, StreamRefused
 from swimnomad.live.gossip.forking import close_on_fork
 from swimnomad.live.runtime.inbox import Inbox
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.protocol.swim.remarks import NoteRemark
 
 if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
@@ -34,12 +35,14 @@ class StreamTable:
         counters: EndpointCounters,
         limits: StreamLimits,
         faults: FaultShim | None,
+        guard: PeerGuard | None,
         remark: NoteRemark,
     ) -> None:
         self._inbox = inbox
         self._counters = counters
         self._limits = limits
         self._faults = faults
+        self._guard = guard
         self._remark = remark
         self._known: dict[Stream, Connection] = {}
         self._inbound_open = 0
@@ -75,7 +78,7 @@ class StreamTable:
         if data:
             connection.write(data)
         source = self._loopback_source if is_loopback(to.host) else None
-        nursery.start_soon(connection.run_outbound, source, note_connected)
+        nursery.start_soon(connection.run_outbound, source, self._guard, note_connected)
 
     def write(self, stream: Stream, data: bytes) -> None:
         """Queue bytes on a stream, if it still exists."""
@@ -118,6 +121,9 @@ class StreamTable:
                 self._accept(sock, address_of(peer), nursery)
 
     def _accept(self, sock: socket.socket, peer: Address, nursery: trio.Nursery) -> None:
+        if self._guard is not None and not self._guard.admits(sock, peer):
+            sock.close()
+            return
         if self._inbound_open >= self._limits.streams_max:
             self._counters.streams_refused += 1
             self._remark(StreamRefused(peer))

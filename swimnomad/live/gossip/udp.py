@@ -8,6 +8,7 @@ from collections.abc import Callable
 from swimnomad.base.names import Address, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.counters import EndpointCounters, ReceiveFailed, SendFailed
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.protocol.swim.remarks import NoteRemark
 
 DATAGRAM_BYTES_MAX = 65_536
@@ -23,12 +24,18 @@ class DatagramPort:
     """
 
     def __init__(
-        self, sock: socket.socket, counters: EndpointCounters, batch: int, remark: NoteRemark
+        self,
+        sock: socket.socket,
+        counters: EndpointCounters,
+        batch: int,
+        remark: NoteRemark,
+        guard: PeerGuard | None = None,
     ) -> None:
         self._sock = sock
         self._counters = counters
         self._batch = batch
         self._remark = remark
+        self._guard = guard
         self._is_v6 = sock.family == socket.AF_INET6
 
     def drain(self, deliver: Deliver) -> None:
@@ -47,7 +54,9 @@ class DatagramPort:
                 continue
             counters.datagrams_in += 1
             counters.datagram_bytes_in += len(data)
-            deliver(data, address_of(source) if self._is_v6 else Address(source[0], source[1]))
+            sender = address_of(source) if self._is_v6 else Address(source[0], source[1])
+            if self._guard is None or self._guard.admits(self._sock, sender):
+                deliver(data, sender)
 
     def send(self, data: bytes, to: Address) -> None:
         """Send a datagram; a failure is counted, reported and treated as packet loss."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 import ipaddress
 import socket
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import Final
 
 import trio
@@ -17,6 +16,7 @@ from swimnomad.base.names import Address
 from swimnomad.errors import error_text
 from swimnomad.live.rpc.secure import secure
 from swimnomad.live.rpc.serving import TLS
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.live.tls.contexts import TlsClient
 from swimnomad.live.tls.failures import CertificateRefused, describe_failure
 
@@ -35,21 +35,14 @@ class Dialler:
 
     Args:
         tls: The TLS configuration; None for plaintext.
-        source_host: The local address to bind to; None lets the OS pick.
         timeout: Seconds allowed to connect, and again for the TLS handshake.
         dial: A replacement for `dial_tcp`.
     """
 
-    def __init__(
-        self,
-        tls: TlsClient | None,
-        source_host: str | None,
-        timeout: float,
-        dial: Dial | None = None,
-    ) -> None:
+    def __init__(self, tls: TlsClient | None, timeout: float, dial: Dial | None = None) -> None:
         self._tls = tls
         self._timeout = timeout
-        self._dial: Dial = partial(dial_tcp, source_host=source_host) if dial is None else dial
+        self._dial: Dial = dial or dial_tcp
 
     async def open(self, to: Address, region: str, first: int) -> trio.abc.Stream:
         """Connect to a server and send the protocol byte.
@@ -82,15 +75,17 @@ class Dialler:
         except BaseException as error:
             await trio.aclose_forcefully(connection)
             if isinstance(error, trio.TooSlowError):
-                raise DialFailed(f"tls handshake with {to}: i/o timeout") from None
+                raise DialFailed(f"{step} {to}: i/o timeout") from None
             if isinstance(error, trio.BrokenResourceError):
                 raise DialFailed(f"connection to {to}: {describe_failure(error)}") from None
             raise
         return connection
 
 
-async def dial_tcp(to: Address, *, source_host: str | None = None) -> trio.SocketStream:
-    """Open a TCP connection, binding to `source_host` if that can reach the target."""
+async def dial_tcp(
+    to: Address, *, source_host: str | None = None, guard: PeerGuard | None = None
+) -> trio.SocketStream:
+    """Open a TCP connection that `guard` allows, from `source_host` if that can reach `to`."""
     family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
     sock = trio.socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -98,6 +93,8 @@ async def dial_tcp(to: Address, *, source_host: str | None = None) -> trio.Socke
         if source_host is not None and reaches(source_host, to.host):
             await _bind_source(sock, source_host)
         await sock.connect((to.host, to.port))
+        if guard is not None:
+            await guard.check_server(sock)
     except BaseException:
         sock.close()
         raise

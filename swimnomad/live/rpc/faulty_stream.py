@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Protocol
 
 import trio
 
 from swimnomad.base.names import Address
 from swimnomad.live.gossip.shim import FaultShim
-from swimnomad.live.rpc.dialling import Dial, dial_tcp
+from swimnomad.live.rpc.dialling import Dial
 
 
 class StreamFaults(Protocol):
@@ -58,11 +59,13 @@ class FaultyStream(trio.abc.HalfCloseableStream):
         await self._connection.aclose()
 
 
-def faulty_dial(faults: FaultShim, source_host: str | None) -> Dial:
+def faulty_dial(
+    faults: FaultShim, connect: Callable[[Address], Awaitable[trio.SocketStream]]
+) -> Dial:
     """Return a dial function that applies the fault rules to connects as well as data."""
 
     async def dial(to: Address) -> trio.abc.Stream:
         await faults.hold_stream(False, to.host, b"")
-        return FaultyStream(await dial_tcp(to, source_host=source_host), to.host, faults)
+        return FaultyStream(await connect(to), to.host, faults)
 
     return dial

@@ -35,6 +35,7 @@ from swimnomad.live.rpc.serving import (
     TLS,
     RpcServer,
 )
+from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.live.tls.contexts import TlsServer
 from swimnomad.live.tls.failures import CertificateRefused, describe_failure
 from swimnomad.live.tls.names import names_of
@@ -66,6 +67,7 @@ async def serve_rpc(
     raft: RaftHandler | None = None,
     log: RpcLog = no_log,
     faults: StreamFaults | None = None,
+    guard: PeerGuard | None = None,
     before_accept: Callable[[], Awaitable[None]] | None = None,
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
@@ -80,6 +82,7 @@ async def serve_rpc(
         raft: The handler for Raft connections; without one, they are closed.
         log: The log sink.
         faults: Fault rules to apply to connections, if any.
+        guard: Decides which local users may connect; None admits all.
         before_accept: Awaited when a connection arrives. Until it returns, the connection stays in
             the backlog, where no timeout applies.
         task_status: Receives the bound address.
@@ -94,7 +97,7 @@ async def serve_rpc(
         acceptor = Acceptor(RpcServer(service, limits, log), tls, raft, faults)
         async with trio.open_nursery() as nursery:
             task_status.started(local)
-            await accept_forever(listener, acceptor, nursery, before_accept)
+            await accept_forever(listener, acceptor, nursery, before_accept, guard)
 
 
 def open_listener(wanted: Address) -> socket.socket:
@@ -120,6 +123,7 @@ async def accept_forever(
     acceptor: Acceptor,
     nursery: trio.Nursery,
     before_accept: Callable[[], Awaitable[None]] | None = None,
+    guard: PeerGuard | None = None,
 ) -> None:
     """Accept connections until cancelled.
 
@@ -145,7 +149,7 @@ async def accept_forever(
                 break
             pause = 0.0
             remote = address_of(name)
-            if not acceptor.admits(remote):
+            if (guard and not guard.admits(sock, remote)) or not acceptor.admits(remote):
                 sock.close()
                 continue
             acceptor.enter(remote)

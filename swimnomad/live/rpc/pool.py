@@ -74,7 +74,6 @@ class Pool:
     Args:
         limits: See `RpcLimits`.
         tls: The TLS configuration; None for plaintext.
-        source_host: The local address to bind to; None lets the OS pick.
         service: Serves the streams that servers open on our sessions; without it they are reset.
         log: The log sink.
         dial: A replacement for `dial_tcp`.
@@ -85,7 +84,6 @@ class Pool:
         limits: RpcLimits | None = None,
         tls: TlsClient | None = None,
         *,
-        source_host: str | None = None,
         service: RpcService | None = None,
         log: RpcLog = no_log,
         dial: Dial | None = None,
@@ -96,7 +94,7 @@ class Pool:
         self._server: RpcServer | None = None
         if service is not None:
             self.offer(service)
-        self._dialler = Dialler(tls, source_host, self._limits.dial_timeout, dial)
+        self._dialler = Dialler(tls, self._limits.dial_timeout, dial)
         self._sequences = itertools.count(1)
         self._sessions: dict[_Key, _Pooled] = {}
         self._dials: dict[_Key, _Dialling] = {}

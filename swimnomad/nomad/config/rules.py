@@ -51,6 +51,7 @@ def _acls_without_tls(config: AgentConfig, settings: Settings) -> str:
     """Require mutual TLS for ACLs beyond loopback, because Raft itself checks no token.
 
     Any port counts: gossip and `/v1/agent/join` also introduce a server, which gets all tokens.
+    On loopback, the agent checks which user owns each peer instead.
     """
     has_mutual_tls = config.tls.rpc and not config.tls.rpc_upgrade_mode
     if has_mutual_tls or not (config.acl.enabled and config.acl.enforced):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from trio.testing import MockClock, wait_all_tasks_blocked
 from swimnomad.base.names import Address, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.raft_wiring import LiveConsensus
+from swimnomad.live.rpc.dialling import dial_tcp
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.listener import serve_rpc
 from swimnomad.live.rpc.raft.codec import encode_request
@@ -373,7 +375,7 @@ async def test_three_servers_replicate_over_real_disks_and_sockets(tmp_path: Pat
         for number, address in enumerate(addresses):
 
             def transport_of(inbox: Inbox, host: str = address.host) -> RaftTransport:
-                return RaftTransport(inbox, source_host=host)
+                return RaftTransport(inbox, dial=partial(dial_tcp, source_host=host))
 
             raft = LiveConsensus(
                 RaftConfig(str(address), str(address)),

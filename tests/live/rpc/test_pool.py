@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 import trio
@@ -11,7 +12,7 @@ from trio.testing import MockClock, memory_stream_pair, wait_all_tasks_blocked
 
 from swimnomad.base.names import Address
 from swimnomad.live.rpc.caller import was_refused
-from swimnomad.live.rpc.dialling import reaches
+from swimnomad.live.rpc.dialling import dial_tcp, reaches
 from swimnomad.live.rpc.failures import RpcFailed
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.pool import Pool
@@ -529,7 +530,7 @@ def test_source_address_is_used_only_where_applicable(
 async def test_loopback_call_uses_source_address() -> None:
     service = FakeService()
     async with listening(service) as address, trio.open_nursery() as nursery:
-        pool = Pool(source_host="127.0.0.77")
+        pool = Pool(dial=partial(dial_tcp, source_host="127.0.0.77"))
         await nursery.start(pool.run)
         text = b"\xdb\x00\x0f\x42\x40" + bytes(1_000_000)
         assert await pool.call(address, "global", "Status.Echo", text, timeout=10) == text

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import trio
 from trio.testing import MockClock, memory_stream_pair, wait_all_tasks_blocked
 
 from swimnomad.base.names import Address
+from swimnomad.live.rpc.dialling import dial_tcp
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.listener import Acceptor, serve_rpc
 from swimnomad.live.rpc.raft.answers import encode_reply
@@ -402,7 +404,7 @@ async def test_raft_requires_client_certificate(tmp_path: Path) -> None:
 @pytest.mark.live
 async def test_raft_shares_the_rpc_port() -> None:
     inbox, other_inbox = Inbox(), Inbox()
-    transport = RaftTransport(inbox, source_host="127.81.0.1")
+    transport = RaftTransport(inbox, dial=partial(dial_tcp, source_host="127.81.0.1"))
     other = RaftTransport(other_inbox)
     async with trio.open_nursery() as nursery:
         await nursery.start(transport.run)

@@ -72,7 +72,6 @@ class RaftTransport:
         protocol: Our Raft protocol version, 2 or 3.
         region: Our region, for verifying server certificates.
         tls: The TLS configuration; None for plaintext.
-        source_host: The local address to bind to; None lets the OS pick.
         limits: See `RaftLimits`.
         log: The log sink.
         dial: A replacement for `dial_tcp`.
@@ -88,7 +87,6 @@ class RaftTransport:
         protocol: int = 2,
         region: str = "global",
         tls: TlsClient | None = None,
-        source_host: str | None = None,
         limits: RaftLimits | None = None,
         log: RpcLog = no_log,
         dial: Dial | None = None,
@@ -100,7 +98,7 @@ class RaftTransport:
         self.unanswered_bytes = 0
         self.check_recipient: Callable[[Recipient], str] = lambda _: ""
         self._region = region
-        self._dialler = Dialler(tls, source_host, DIAL_TIMEOUT, dial)
+        self._dialler = Dialler(tls, DIAL_TIMEOUT, dial)
         self._lines: Lines | None = None
         self._tickets = itertools.count(1)
         self._open: dict[Ticket, _Slot] = {}

@@ -62,10 +62,12 @@ class Dialler:
             raise DialFailed(f"dial tcp {to}: connect: {error_text(error)}") from None
         except trio.TooSlowError:
             raise DialFailed(f"dial tcp {to}: i/o timeout") from None
+        step = "tls handshake with"
         try:
             with trio.fail_after(self._timeout):
                 if self._tls is not None:
                     connection = await _secure(connection, self._tls, to, region)
+                step = "connection to"
                 try:
                     await connection.send_all(bytes((first,)))
                 except trio.BrokenResourceError:

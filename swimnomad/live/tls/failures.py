@@ -24,7 +24,8 @@ EXPIRED = "the peer's certificate has expired"
 NOT_YET_VALID = "the peer's certificate is not valid yet; check for clock skew"
 NOT_TLS = "the peer does not speak TLS: received data that is not a TLS record"
 PLAIN_HTTP = "the peer sent a plain HTTP request to a TLS port"
-CLOSED = "the peer closed the connection during the TLS handshake"
+CLOSED = "the peer closed the connection"
+"""Only the caller knows whether that happened in a handshake, or whether TLS was in use at all."""
 
 # `cli.common.https` picks its hints by matching phrases in these messages.
 _BY_VERIFY_CODE: Mapping[int, str] = {
@@ -79,7 +80,7 @@ _REFUSALS = frozenset(
 
 
 def describe_failure(error: BaseException, *, name: str = "") -> str:
-    """Describe a failed TLS handshake or connection in one sentence, with no final period.
+    """Describe a failed connection, with or without TLS, in one sentence with no final period.
 
     Args:
         error: An `ssl.SSLError`, a `CertificateRefused`, or an exception caused by one, such as

@@ -192,7 +192,7 @@ async def test_plain_http_request_gets_same_response_as_go(
         (b"\x06" * 100, "the peer does not speak TLS: received data that is not a TLS record"),
         (b"GE", "the peer does not speak TLS: received data that is not a TLS record"),
         (b"\x16\x03\x01\x00\x05hello", "unexpected message"),
-        (b"\x16\x03\x01", "the peer closed the connection during the TLS handshake"),
+        (b"\x16\x03\x01", "the peer closed the connection"),
     ],
 )
 async def test_garbage_input_closes_only_offending_connection(

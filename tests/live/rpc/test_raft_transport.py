@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import struct
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -161,6 +163,25 @@ async def test_request_on_broken_connection_is_indeterminate() -> None:
         (failed,) = await made.inbox.until(1)
         assert (failed.number, failed.failure) == (1, Failure.LOST)
         assert failed.reason == f"connection to {B}: EOF"
+
+
+@pytest.mark.live
+async def test_reset_by_a_peer_without_tls_is_not_called_a_tls_failure() -> None:
+    async def stop(stream):
+        await stream.receive_some(1)
+        # Like a killed process with unread data, this sends a reset.
+        stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+    inbox = Inbox()
+    transport = RaftTransport(inbox)
+    async with trio.open_nursery() as nursery:
+        (listener,) = await nursery.start(partial(trio.serve_tcp, stop, 0, host="127.0.0.1"))
+        to = Address(*listener.socket.getsockname())
+        await nursery.start(transport.run)
+        transport.send(str(to), QUESTION, 1)
+        (failed,) = await inbox.until(1)
+        nursery.cancel_scope.cancel()
+    assert failed.reason == f"connection to {to}: the peer closed the connection"
 
 
 async def test_pre_vote_is_marked_unsupported_after_two_disconnects() -> None:

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 import trio
-from trio.testing import MockClock, memory_stream_pair
+from trio.testing import MockClock, lockstep_stream_pair, memory_stream_pair
 
 from swimnomad.base.names import Address
+from swimnomad.live.rpc.dialling import DialFailed, Dialler
 from swimnomad.live.rpc.failures import RpcFailed
 from swimnomad.live.rpc.listener import Acceptor
 from swimnomad.live.rpc.pool import Pool
@@ -256,6 +257,17 @@ async def test_call_fails_when_server_stalls_in_handshake(
             "rpc error: failed to get conn: tls handshake with 127.0.0.2:4647: i/o timeout"
         )
         nursery.cancel_scope.cancel()
+
+
+async def test_stalled_connection_without_tls_is_not_called_a_handshake(pki, autojump_clock):
+    ours, _theirs = lockstep_stream_pair()
+
+    async def dial(to):
+        return ours
+
+    dialler = Dialler(AgentTls(pki.config(pki.issue(), rpc=False)).rpc_client, 10, dial)
+    with pytest.raises(DialFailed, match=f"^connection to {TO}: i/o timeout"):
+        await dialler.open(TO, "global", 1)
 
 
 async def test_disabled_tls_behaves_as_plaintext(pki: Pki) -> None:

@@ -54,7 +54,7 @@ def foreign(tmp_path: Path) -> Pki:
 STRICT = {"verify_server_hostname": True}
 UNKNOWN = "the peer's certificate is signed by an unknown authority"
 UNKNOWN_OVER_THERE = "the peer does not trust the authority that signed our certificate"
-CLOSED = "the peer closed the connection during the TLS handshake"
+CLOSED = "the peer closed the connection"
 
 
 def rpc_call(dialler: AgentTls, listener: AgentTls, region: str = "global") -> tuple[str, str]:

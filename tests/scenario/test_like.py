@@ -5,6 +5,8 @@ import json
 
 import pytest
 
+from swimnomad.clusters.docker import engine
+from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.attach.like import read_likeness
 from tests.cli.cli_support import CommandLine
 from tests.clusters.fake_apis import consul_cluster, member, serving
@@ -88,6 +90,57 @@ def test_conflicting_option_is_rejected_before_any_request(apis, cli, arguments,
     outcome = cli(*arguments, "--like", apis.url("n1"))
     assert (outcome.status, apis.requests) == (2, [])
     assert problem in outcome.err
+
+
+@pytest.fixture
+def engine_calls(monkeypatch):
+    """Replace the Docker engine with one that is always down, and record each use of it."""
+    calls = []
+
+    def refuse(**options):
+        calls.append(options)
+        raise UsageError("the engine is down")
+
+    monkeypatch.setattr(engine, "engine_address", refuse)
+    monkeypatch.setattr(engine, "check_engine", refuse)
+    return calls
+
+
+@pytest.mark.parametrize("option", ["--like", "--attach"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "global: {name: consul}\nserver: {replicas: 3}",
+        "services: {ui: {enabled: true}}\nreplicaCount: 3",
+        'server {\n  enabled = true\n  retry_join = ["a: b"]\n}',
+        "- services",
+        "[a]: b",
+        "",
+        "\0",
+    ],
+)
+def test_file_that_is_no_compose_file_is_refused_before_docker(
+    cli, tmp_path, engine_calls, option, text
+):
+    (tmp_path / "values.yaml").write_text(text)
+    outcome = cli("run", "drill", option, "values.yaml")
+    assert (outcome.status, engine_calls) == (2, [])
+    assert "values.yaml is not a Compose file" in outcome.err
+    assert "cluster.config" in outcome.err
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("compose.yaml", "x-base: &base {image: consul}\nservices: {a: {<<: *base}}"),
+        ("compose.yaml", "include: [other.yaml]"),
+        ("override.yaml", "volumes: !reset {}"),
+        ("consul", "an executable that has the name of the project"),
+    ],
+)
+def test_compose_file_or_project_name_is_looked_up(cli, tmp_path, engine_calls, name, text):
+    (tmp_path / name).write_text(text)
+    assert "the engine is down" in cli("run", "rollout", "--like", name).err
 
 
 def test_scenario_with_zones_is_rejected(apis, cli, tmp_path):

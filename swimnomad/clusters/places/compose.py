@@ -4,21 +4,27 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
+import shlex
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path, PurePosixPath
 
+import yaml
+
 from swimnomad.base.prose import listed, natural_order
 from swimnomad.base.suggestions import choices
+from swimnomad.base.texts import read_text
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose_all
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.docker import engine
 from swimnomad.clusters.docker.container import Container
 from swimnomad.clusters.ledger import KilledNode, Ledger
 from swimnomad.clusters.places.containers import ContainerPlace
 from swimnomad.clusters.places.place import AttachOptions, Use
-from swimnomad.errors import ClusterRefusal, OperationError, UsageError
+from swimnomad.errors import ClusterRefusal, ConfigError, OperationError, UsageError
 from swimnomad.live.cluster.state import state_home
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.command_line import (
@@ -33,6 +39,11 @@ from swimnomad.products.program import Program
 _Lines = Mapping[str, Sequence[str]]
 """The command lines of each container, by node name."""
 _LABEL = "com.docker.compose"
+_PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9_-]*")
+_TOP_LEVEL_KEY = re.compile(
+    r"version|name|include|services|models|networks|volumes|secrets|configs|x-.*|<<"
+)
+"""The keys that the Compose Specification allows at the top of a file, and YAML's merge key."""
 _TARGET_WORDS = ("leader", "random")
 """Names that no node may have, because they select nodes in scenarios."""
 _WRAPPER_WORDS_MAX = 10
@@ -43,6 +54,7 @@ async def open_compose(
     options: AttachOptions, use: Use, find_program: Callable[[], Program | None]
 ) -> ContainerPlace:
     """Find the project for a directory, a file or a project name; see `OpenPlace`."""
+    _check_target(options.target)
     program = find_program()
     keys = given_keys(options.key_file)
     address = engine.engine_address(allow_remote=options.allow_remote_engine)
@@ -63,6 +75,23 @@ async def open_compose(
     place.notes, place.nodes_in = notes, nodes_in
     place.known = {container.name for container in containers}
     return place
+
+
+def _check_target(target: str) -> None:
+    """Refuse a file that is not a Compose file, unless its name can also be that of a project."""
+    if _PROJECT_NAME.fullmatch(target) or os.path.isdir(target) or not os.path.exists(target):
+        return
+    try:
+        roots = compose_all(read_text(Path(target), TEXT_BYTES_MAX), target)
+    except ConfigError:  # Most products' own files are not YAML, so a syntax error is no help.
+        roots = []
+    keys = [key for root in roots if isinstance(root, yaml.MappingNode) for key, _ in root.value]
+    if not keys or not all(_TOP_LEVEL_KEY.fullmatch(str(key.value)) for key in keys):
+        raise UsageError(
+            f"{target} is not a Compose file; expected a running cluster. To simulate the settings"
+            " in a configuration file or in Helm values, use"
+            f" `--set cluster.config={shlex.quote(target)}` instead"
+        )
 
 
 class UserProject(ContainerPlace):

@@ -21,7 +21,7 @@ from dpkt import pcap
 
 from bench.speed import ROOT, python_in
 from bench.storms import cost_of
-from swimnomad.base.texts import gunzipped
+from swimnomad.base.texts import decompressed
 from swimnomad.tools.captures.files import CaptureFile, Frame
 
 SECONDS = 300
@@ -33,7 +33,7 @@ SWIMNOMAD = [*python_in(ROOT), "-m", "swimnomad"]
 
 def write_repeated(source: Path, target: Path, megabytes: float) -> None:
     """Write a capture's frames as pcap, as often as it takes to reach a size."""
-    with source.open("rb") as file, gunzipped(file) as plain:
+    with source.open("rb") as file, decompressed(file) as plain:
         frames = [frame for frame in CaptureFile(plain) if isinstance(frame, Frame)]
     with target.open("wb") as output:
         writer = pcap.Writer(output, snaplen=65_535, linktype=frames[0].link_type)

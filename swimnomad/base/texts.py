@@ -6,11 +6,10 @@ import gzip
 import os
 import re
 import zlib
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from io import BufferedReader
+from collections.abc import Buffer, Iterable, Iterator
+from io import BufferedReader, RawIOBase
 from pathlib import Path
-from typing import cast
+from types import ModuleType
 
 import webencodings
 
@@ -18,6 +17,9 @@ from swimnomad.base.inputs import note_input
 from swimnomad.errors import ConfigError
 
 SAVE_AS = "save the file as UTF-8"
+_GZIP_MAGIC = b"\x1f\x8b"
+_ZSTD_MAGICS = (b"\x28\xb5\x2f\xfd", b"\x50\x2a\x4d\x18")
+"""The start of a frame, and of the skippable frame that pzstd writes first (RFC 8878, 3.1)."""
 _STRING = r'"(?:[^"\\]|\\.)*+"?'
 _FOREIGN_SYNTAX = {
     r"^\s*+```": "remove the Markdown code fence",
@@ -97,17 +99,57 @@ def read_file(path: Path, bytes_max: int) -> bytes:
     return data
 
 
-@contextmanager
-def gunzipped(file: BufferedReader) -> Iterator[BufferedReader]:
-    """Yield a file or a pipe, decompressed if it is gzipped. A damaged one raises `ConfigError`."""
-    if not file.peek(2).startswith(b"\x1f\x8b"):
-        yield file
-        return
+class _Decompressed(RawIOBase):
+    """The contents of a compressed file. If that file is truncated, they end early.
+
+    Args:
+        module: The module of the format, such as `gzip`.
+        damage: The exception that the module raises for invalid data, besides `OSError`.
+    """
+
+    def __init__(self, file: BufferedReader, module: ModuleType, damage: type[Exception]) -> None:
+        self._file, self._damage = module.open(file), damage
+        self._is_empty = True
+        self.is_truncated = False
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Buffer) -> int:
+        try:
+            size: int = self._file.readinto1(buffer)
+        except EOFError:
+            if self._is_empty:
+                raise ConfigError("the compressed file is truncated before any data") from None
+            self.is_truncated = True
+            return 0
+        except (OSError, self._damage) as error:
+            raise ConfigError(f"the compressed file is damaged: {error}") from None
+        self._is_empty = False
+        return size
+
+
+def decompressed(file: BufferedReader) -> BufferedReader:
+    """Return a reader that undoes gzip or zstd compression, or else `file`, which may be a pipe.
+
+    Reading damaged data raises `ConfigError`. A truncated file is read as far as possible, like a
+    plain one; see `is_truncated`.
+    """
+    head = file.peek(4)
+    if head.startswith(_GZIP_MAGIC):
+        return BufferedReader(_Decompressed(file, gzip, zlib.error))
+    if not head.startswith(_ZSTD_MAGICS):
+        return file
     try:
-        with gzip.GzipFile(fileobj=file) as decompressed:
-            yield cast("BufferedReader", decompressed)  # It has the same methods, including `peek`.
-    except (gzip.BadGzipFile, EOFError, zlib.error) as error:
-        raise ConfigError(f"damaged gzip file: {error}") from None
+        from compression import zstd
+    except ImportError:
+        raise ConfigError("this Python was built without zstd; run `unzstd` first") from None
+    return BufferedReader(_Decompressed(file, zstd, zstd.ZstdError))
+
+
+def is_truncated(file: BufferedReader) -> bool:
+    """Return whether a reader from `decompressed` has found that its file ends too early."""
+    return isinstance(file.raw, _Decompressed) and file.raw.is_truncated
 
 
 def read_text(path: Path, bytes_max: int) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -108,11 +109,20 @@ def test_binary_file_is_rejected(swimnomad: CommandLine, journal: Path) -> None:
     assert "expected UTF-8 text" in outcome.err
 
 
-def test_gzipped_journal_is_read_unless_corrupt(swimnomad: CommandLine, journal: Path) -> None:
+@pytest.mark.parametrize("compress", [gzip.compress, zstd.compress], ids=["gzip", "zstd"])
+def test_compressed_journal_is_read_unless_corrupt(swimnomad, journal, compress):
     words = ("replay", str(journal), "--node", "node-2")
     plain = swimnomad(*words)
-    packed = gzip.compress(journal.read_bytes())
+    packed = compress(journal.read_bytes())
     journal.write_bytes(packed)
     assert swimnomad(*words) == plain
-    journal.write_bytes(packed[:-100])
-    swimnomad(*words).assert_usage_error("damaged gzip file")
+    journal.write_bytes(packed + b"not compressed")
+    swimnomad(*words).assert_usage_error("the compressed file is damaged")
+
+
+def test_truncated_gzipped_journal_is_compared_up_to_its_end(swimnomad, journal):
+    journal.write_bytes(gzip.compress(journal.read_bytes())[:-100])
+    outcome = swimnomad("replay", str(journal), "--node", "node-2")
+    assert outcome.status == 0
+    assert "node-2: equal" in outcome.out
+    assert "truncated" in outcome.out

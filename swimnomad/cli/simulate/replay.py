@@ -12,7 +12,7 @@ import click
 
 from swimnomad.base.output_kinds import PACKET_TRACE
 from swimnomad.base.outputs import STDOUT, Output, check_outputs
-from swimnomad.base.texts import gunzipped
+from swimnomad.base.texts import decompressed
 from swimnomad.base.version import __version__
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import json_option, option
@@ -50,10 +50,10 @@ def command(
     """Replay a node from a journal, or decode a packet capture.
 
     FILE is a journal from `swimnomad run --journal` or `swimnomad agent --journal`, optionally
-    gzipped. The node's core is rebuilt from the recorded settings and seed, receives the recorded
-    inputs, and must produce the recorded effects. The first difference is shown with its line and
-    the version that wrote the file, and the exit status is 1. A truncated journal, such as that of
-    a killed agent, is compared up to its end.
+    compressed with gzip or zstd. The node's core is rebuilt from the recorded settings and seed,
+    receives the recorded inputs, and must produce the recorded effects. The first difference is
+    shown with its line and the version that wrote the file, and the exit status is 1. A truncated
+    journal, such as that of a killed agent, is compared up to its end.
 
     With --packets, print the gossip messages of all nodes instead. FILE can then also be a pcap or
     pcapng file from tcpdump or Wireshark.
@@ -148,9 +148,9 @@ def _trace_capture(
 
 @contextmanager
 def _opened(path: Path) -> Iterator[io.BufferedReader]:
-    """Open a file or a pipe that may be gzipped, and add its path to any error about it."""
+    """Open a file or a pipe that may be compressed, and add its path to any error about it."""
     try:
-        with path.open("rb") as file, gunzipped(file) as plain:
+        with path.open("rb") as file, decompressed(file) as plain:
             yield plain
     except UsageError as error:
         raise UsageError(f"{path}: {error}") from None

@@ -104,7 +104,9 @@ class Direction:
             with suppress(MalformedMessage):
                 self._reader.finish()
         self.is_over, self._early, self._reader, self._packet = True, [], None, None
-        if not self.has_syn and decoded.reason in (MALFORMED, UNFINISHED):
+        # Bytes from the middle of a connection can look like the start of anything.
+        is_doubtful = decoded.reason in (None, MALFORMED, UNFINISHED, TLS)
+        if is_doubtful and not (self.has_syn or decoded.is_gossip):
             return Decoded(reason=NO_START)
         return decoded
 

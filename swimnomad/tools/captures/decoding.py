@@ -34,8 +34,8 @@ COMPRESSION: Final = Reason("only LZW compression is supported, not Snappy")
 MALFORMED: Final = Reason("not a valid message")
 
 _STREAMS: Final = StreamSettings(accept_any_label=True, verify_incoming=False)
-_FIELD_NAME: Final = re.compile(rb"SeqNo|Incarnation")
-"""One of these is in every message of memberlist's own, and practically never in other bytes."""
+_NUMBER_KEY: Final = re.compile(rb"\xa5SeqNo|\xabIncarnation")
+"""The MessagePack keys of which every message of memberlist's own has one."""
 
 
 class Decoded(NamedTuple):
@@ -74,16 +74,17 @@ class Decoder:
             packet, (_, body) = self._packets.unpack_untrusted(data), strip_label_untrusted(data)
         except MalformedMessage as error:
             return self.failure(str(error))
-        is_gossip = any(map(_FIELD_NAME.search, packet.messages))
-        # The version of an envelope is also the type of a ping or an indirect ping.
-        if not is_gossip and packet.messages == (body,) and _may_be_envelope(body):
-            return Decoded(reason=self._key_problem)
-        messages, problems = [], list(packet.problems)
+        messages, problems, is_gossip = [], list(packet.problems), False
         for message in packet.messages:
             try:
                 messages.append(decode_untrusted(message))
             except MalformedMessage as error:
                 problems.append(str(error))
+            else:
+                is_gossip = is_gossip or _is_own(messages[-1], message)
+        # The version of an envelope is also the type of a ping or an indirect ping.
+        if not is_gossip and packet.messages == (body,) and _may_be_envelope(body):
+            return Decoded(reason=self._key_problem)
         if problems:
             return self.failure(problems[0])._replace(messages=messages, is_gossip=is_gossip)
         return Decoded(messages, is_gossip)
@@ -95,6 +96,15 @@ class Decoder:
         if error.startswith(UNKNOWN_ALGORITHM):
             return Decoded(reason=COMPRESSION)
         return Decoded(reason=MALFORMED, detail=error)
+
+
+def _is_own(message: PacketMessage, data: bytes) -> bool:
+    """Return whether a message is memberlist's own, and not other bytes that happen to decode.
+
+    The key alone proves nothing: a tunnel or a traffic sample has gossip somewhere in its payload.
+    """
+    number = getattr(message, "sequence", 0) or getattr(message, "incarnation", 0)
+    return bool(number and _NUMBER_KEY.search(data))
 
 
 def _may_be_envelope(data: bytes) -> bool:

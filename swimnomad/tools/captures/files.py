@@ -1,7 +1,7 @@
 """Reads the frames of a pcap or pcapng file.
 
-dpkt parses the headers and the blocks. Its own readers are not used, because they ignore that a
-file is cut, and apply the first interface's link type and clock to all interfaces.
+dpkt's readers are not used. They ignore that a file is cut, apply the first interface's link type
+and clock to all interfaces, and reject a comment that is not UTF-8.
 
 Source: the IETF drafts draft-ietf-opsawg-pcap and draft-ietf-opsawg-pcapng.
 """
@@ -11,13 +11,14 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from io import BufferedReader
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import dpkt
 from dpkt import pcap, pcapng
 
 from swimnomad.base.names import Value, host_of_ip
 from swimnomad.base.prose import plural
+from swimnomad.base.texts import is_truncated
 from swimnomad.errors import UsageError
 
 APPLICATION: Final = "swimnomad"
@@ -28,13 +29,8 @@ BLOCK_BYTES_MAX: Final = 16 * 1024 * 1024
 """The limit for a frame or a block, which is also Wireshark's."""
 _BILLION: Final = 10**9
 _SECTION: Final = pcapng.PCAPNG_BT_SHB.to_bytes(4)
-_BLOCKS: Final = {
-    pcapng.PCAPNG_BT_SHB: (pcapng.SectionHeaderBlock, pcapng.SectionHeaderBlockLE),
-    pcapng.PCAPNG_BT_IDB: (pcapng.InterfaceDescriptionBlock, pcapng.InterfaceDescriptionBlockLE),
-    pcapng.PCAPNG_BT_EPB: (pcapng.EnhancedPacketBlock, pcapng.EnhancedPacketBlockLE),
-    pcapng.PCAPNG_BT_PB: (pcapng.PacketBlock, pcapng.PacketBlockLE),
-}
-"""The big-endian and the little-endian class of each type of block that is parsed."""
+_PACKET_HEADERS: Final = {pcapng.PCAPNG_BT_EPB: "8xIIII4x", pcapng.PCAPNG_BT_PB: "8xH2xIII4x"}
+"""The layout of each packet block: the interface, two halves of the time, and the data's size."""
 
 
 class Frame(Value, frozen=True, gc=False):
@@ -87,6 +83,8 @@ class CaptureFile:
     def __iter__(self) -> Iterator[Frame | NodeName]:
         try:
             yield from self._pcapng() if self._file.peek(4)[:4] == _SECTION else self._pcap()
+            if is_truncated(self._file):
+                raise _Cut
         except _Cut:
             self.cut = f"the capture is truncated after {plural(self._frames, 'frame')}"
         except (dpkt.Error, struct.error, ValueError) as error:
@@ -142,17 +140,19 @@ class CaptureFile:
             data = head + self._read(size - len(head))
             if data[-4:] != data[4:8]:
                 raise ValueError("the two lengths of a block differ")
-            if kind in _BLOCKS:
-                block = _BLOCKS[kind][order == "<"](data)
-                if kind == pcapng.PCAPNG_BT_SHB:
-                    application = _option(block, pcapng.PCAPNG_OPT_SHB_USERAPPL)
-                    self._is_simulated = application.startswith(f"{APPLICATION} ".encode())
-                    self._interfaces = []
-                elif kind == pcapng.PCAPNG_BT_IDB:
-                    self._interfaces.append(_interface_of(block, order))
-                else:
-                    ticks = block.ts_high << 32 | block.ts_low
-                    yield self._frame(block.iface_id, ticks, block.pkt_data)
+            if header := _PACKET_HEADERS.get(kind):
+                interface, high, low, captured = struct.unpack_from(order + header, data)
+                if len(frame := data[28:-4][:captured]) < captured:
+                    raise ValueError("a frame is longer than its block")
+                yield self._frame(interface, high << 32 | low, frame)
+            elif kind == pcapng.PCAPNG_BT_SHB:
+                if struct.unpack_from(f"{order}8xIH", data) != (pcapng.BYTE_ORDER_MAGIC, 1):
+                    raise ValueError("a section has an unknown byte order or version")
+                application = _options(data[24:], order).get(pcapng.PCAPNG_OPT_SHB_USERAPPL, b"")
+                self._is_simulated = application.startswith(f"{APPLICATION} ".encode())
+                self._interfaces = []
+            elif kind == pcapng.PCAPNG_BT_IDB:
+                self._interfaces.append(_interface_of(data, order))
             elif kind == pcapng.PCAPNG_BT_SPB:
                 raise UsageError("the capture has no timestamps: it uses Simple Packet Blocks")
             elif kind == NAME_BLOCK and self._is_simulated:  # Other files have names from DNS.
@@ -163,17 +163,23 @@ class _Cut(Exception):
     """The file ends within a record."""
 
 
-def _option(block: Any, code: int) -> bytes:  # noqa: ANN401 - dpkt has no types
-    return next((option.data for option in block.opts if option.code == code), b"")
+def _options(data: bytes, order: str) -> dict[int, bytes]:
+    """Return the options with which a block ends, by their codes."""
+    options, start = {}, 0
+    while start < len(data) - 4:
+        code, size = struct.unpack_from(f"{order}HH", data, start)
+        options[code] = data[start + 4 : start + 4 + size]
+        start += 4 + size + -size % 4
+    return options
 
 
-def _interface_of(block: Any, order: str) -> _Interface:  # noqa: ANN401 - dpkt has no types
-    resolution = (_option(block, pcapng.PCAPNG_OPT_IF_TSRESOL) or b"\x06")[0]
+def _interface_of(block: bytes, order: str) -> _Interface:
+    (link_type,) = struct.unpack_from(f"{order}8xH", block)
+    options = _options(block[16:], order)
+    resolution = (options.get(pcapng.PCAPNG_OPT_IF_TSRESOL) or b"\x06")[0]
     base = 2 if resolution & 0x80 else 10
-    (offset,) = struct.unpack(
-        f"{order}q", _option(block, pcapng.PCAPNG_OPT_IF_TSOFFSET) or bytes(8)
-    )
-    return _Interface(block.linktype, base ** (resolution & 0x7F), offset)
+    (offset,) = struct.unpack(f"{order}q", options.get(pcapng.PCAPNG_OPT_IF_TSOFFSET) or bytes(8))
+    return _Interface(link_type, base ** (resolution & 0x7F), offset)
 
 
 def _node_name(block: bytes, order: str) -> NodeName:

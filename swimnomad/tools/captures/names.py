@@ -66,7 +66,7 @@ class MemberNames:
 
     def has(self, address: Address) -> bool:
         """Return whether a member is known to have an address."""
-        return address in self._histories
+        return address in self._histories or address.host in self._histories
 
     def name_at(self, time: int, address: Address) -> str:
         """Return the name of an address, or else the address. `time` must never decrease."""

@@ -89,12 +89,12 @@ class CaptureTrace:
 
     def feed(self, capture: CaptureFile) -> None:
         """Trace a capture. If it is damaged, the messages before the damage are still written."""
-        held = self._held
+        held, segments = self._held, self._segments
         try:
             for frame in capture:
                 if isinstance(frame, NodeName):
                     self._names.add_node(self._order + 1, frame)
-                elif segment := self._segments.segment_in(frame):
+                elif (segment := segments.segment_in(frame)) and not segments.is_copy(segment):
                     self._take(segment)
                     due = segment.time - LAG
                     while held and (held[0].time < due or self._held_bytes > HELD_BYTES_MAX):
@@ -196,7 +196,9 @@ class CaptureTrace:
         self._charge(packet, 0)
         transport: Transport = "udp" if direction is None else "tcp"
         addresses = packet.source, packet.destination
-        if not (packet.is_gossip or any(map(self._is_gossip_address, addresses))):
+        is_proved = packet.is_gossip or any(map(self._names.has, addresses))
+        # A port is a reason to say what was not decoded. It does not make any bytes a message.
+        if not is_proved and (packet.messages or not any(map(self._is_gossip_address, addresses))):
             self._other_ports[transport, min(address.port for address in addresses)] += 1
             return
         self._written += 1

@@ -16,7 +16,7 @@ from pathlib import Path
 from dpkt.tcp import TH_ACK, TH_RST, TH_SYN
 
 from swimnomad.base.prose import plural
-from swimnomad.base.texts import gunzipped
+from swimnomad.base.texts import decompressed
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.network import NetworkSpec, Observed
 from swimnomad.scenario.spec.units import write_share
@@ -42,6 +42,12 @@ TRIP_MAX = 300.0
 _REORDERING = 0.003
 """Seconds within which a segment counts as reordered, if the round-trip time is unknown."""
 _NO_HANDSHAKE = "no TCP handshake found; try a longer capture"
+_DOUBT_MAX = 0.05
+"""Fraction of the handshakes that may be doubled, or of the retransmissions that are in doubt."""
+_MERGED = (
+    "the same connections were captured twice, as by two hosts whose clocks differ, so copies"
+    " cannot be told from retransmissions; measure each host's file, or use `mergecap -I none`"
+)
 _SEPARATOR = re.compile(r"[\t,;]")
 
 
@@ -53,11 +59,17 @@ class _Counts:
         latencies: How often each half of a handshake's round trip occurred, in seconds.
         segments: The number of segments with data.
         retransmitted: How many of those were sent again.
+        doubled: How often a SYN appeared again after its handshake. A network rarely causes that,
+            but a file with the captures of two hosts does.
+        doubtful: The retransmissions since then that were captured only once. They may be the
+            second host's view of an earlier segment.
     """
 
     latencies: Counter[float] = field(default_factory=Counter)
     segments: int = 0
     retransmitted: int = 0
+    doubled: int = 0
+    doubtful: set[object] = field(default_factory=set)
 
 
 def study_capture(path: Path) -> Measurement:
@@ -69,11 +81,11 @@ def study_capture(path: Path) -> Measurement:
     source = name_of(path)
     with opened(path) as file:
         try:
-            with gunzipped(file) as plain:
-                if is_capture(plain):
-                    return _study_frames(CaptureFile(plain))
-                if plain is not file:
-                    raise UsageError("the gzipped file is not a pcap or pcapng capture")
+            plain = decompressed(file)
+            if is_capture(plain):
+                return _study_frames(CaptureFile(plain))
+            if plain is not file:
+                raise UsageError("the compressed file is not a pcap or pcapng capture")
         except UsageError as error:
             raise UsageError(f"{source}: {error}") from None
         return study_listing(lines_in(file, source), source)
@@ -106,6 +118,9 @@ class _Sender:
     Attributes:
         start: The sequence number of its SYN, or else of its first captured segment.
         syn_at: The time of its SYN; None if that was not captured, or was sent again.
+        interface: Where that segment was captured. Other interfaces may have another clock, and
+            may split the same data differently, so their segments are ignored.
+        is_open: Whether it has sent anything but a SYN.
         end: The number of bytes from `start` to the end of its highest segment.
         end_at: The time of that segment.
         round_trip: The duration of the handshake in seconds, once it is known.
@@ -113,6 +128,8 @@ class _Sender:
 
     start: int
     syn_at: float | None
+    interface: object
+    is_open: bool = False
     end: int = 0
     end_at: float = 0.0
     round_trip: float | None = None
@@ -124,20 +141,35 @@ def _study_frames(capture: CaptureFile) -> Measurement:
     for frame in capture:
         segment = segments.segment_in(frame) if isinstance(frame, Frame) else None
         if segment is not None and segment.flags is not None and not segment.flags & TH_RST:
-            _count_segment(segment, segment.flags, senders, counts)
+            _count_segment(segment, segment.flags, segments.is_copy(segment), senders, counts)
+    is_merged = counts.doubled > _DOUBT_MAX * counts.latencies.total()
+    if is_merged and len(counts.doubtful) > _DOUBT_MAX * counts.retransmitted:
+        raise UsageError(_MERGED)
     warnings = [*segments.notes, *filter(None, [capture.cut])]
     if not counts.latencies:
         raise UsageError("; ".join([_NO_HANDSHAKE, *warnings]))
     return _measurement(counts, warnings)
 
 
-def _count_segment(segment: Segment, flags: int, senders: Recent[_Sender], counts: _Counts) -> None:
+def _count_segment(
+    segment: Segment, flags: int, is_copy: bool, senders: Recent[_Sender], counts: _Counts
+) -> None:
     ends, now, is_syn = (segment.source, segment.destination), segment.time, flags & TH_SYN
     sender = senders.get(ends, now)
-    if sender is None or (is_syn and sender.start != segment.sequence):
-        sender = _Sender(segment.sequence, now if is_syn else None)
-    elif is_syn:
-        sender.syn_at = None  # The answer could belong to either SYN.
+    if sender is not None and (not is_syn or sender.start == segment.sequence):
+        if segment.interface != sender.interface:
+            return
+        counts.doubled += bool(is_syn) and sender.is_open
+        if is_copy:
+            counts.doubtful.discard((segment.source, segment.sequence, segment.ip_id))
+            return
+        if is_syn:
+            sender.syn_at = None  # The answer could belong to either SYN.
+    elif is_copy:
+        return
+    else:
+        sender = _Sender(segment.sequence, now if is_syn else None, segment.interface)
+    sender.is_open |= not is_syn
     senders.put(ends, sender)
     position = (segment.sequence - sender.start + SEQUENCES // 2) % SEQUENCES - SEQUENCES // 2
     if sender.syn_at is not None and flags & TH_ACK and not is_syn:
@@ -158,10 +190,13 @@ def _count_segment(segment: Segment, flags: int, senders: Recent[_Sender], count
         return
     counts.segments += 1
     if position + segment.size > sender.end:
-        counts.retransmitted += position < sender.end
+        is_repeated = position < sender.end
         sender.end, sender.end_at = position + segment.size, now
-    elif now - sender.end_at >= (sender.round_trip or _REORDERING):
-        counts.retransmitted += 1
+    else:
+        is_repeated = now - sender.end_at >= (sender.round_trip or _REORDERING)
+    counts.retransmitted += is_repeated
+    if is_repeated and counts.doubled:
+        counts.doubtful.add((segment.source, segment.sequence, segment.ip_id))
 
 
 # --- tshark's output ------------------------------------------------------------------------------

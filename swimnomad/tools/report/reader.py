@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from swimnomad.base.texts import decode_chunks, gunzipped
+from swimnomad.base.texts import decode_chunks, decompressed
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.record import Ending, RecordLine, RunRecord, decode_header, decode_line
 
@@ -44,7 +44,7 @@ def read_record(path: str | os.PathLike[str]) -> RunRecord:
 
 
 def read_record_bytes(path: Path) -> bytes:
-    """Return the contents of a record file, which may be gzipped, as UTF-8.
+    """Return the contents of a record file, which may be compressed, as UTF-8.
 
     Raises:
         UsageError: If the file is unreadable or too large.
@@ -52,7 +52,7 @@ def read_record_bytes(path: Path) -> bytes:
     if os.path.exists(path) and not os.path.isfile(path):  # a pipe might never end
         raise UsageError(f"{path}: not a regular file")
     try:
-        with path.open("rb") as file, gunzipped(file) as plain:
+        with path.open("rb") as file, decompressed(file) as plain:
             data = plain.read(RECORD_BYTES_MAX + 1)
     except (OSError, ValueError, UsageError) as error:  # ValueError: the path is invalid.
         raise UsageError(f"{path}: {getattr(error, 'strerror', None) or error}") from None

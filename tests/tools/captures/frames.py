@@ -3,6 +3,7 @@
 import ipaddress
 import json
 import struct
+from functools import partial
 from pathlib import Path
 
 from swimnomad.protocol.wire.codec import encode
@@ -15,8 +16,14 @@ CONSUL = Path(__file__).with_name("inputs") / "consul.pcap"
 """Three Consul 1.7.3 agents on loopback, captured with tcpdump. c3 is killed."""
 DSKIT = CONSUL.with_name("dskit.pcap.gz")
 """Three nodes of `examples/dskit` with a label, captured with `tcpdump -i any`. n3 is killed."""
+VXLAN = CONSUL.with_name("vxlan.pcap.zst")
+"""Two members that gossip through Linux's VXLAN. Most fragmented packets are incomplete."""
+MERGED = CONSUL.with_name("merged.pcapng.zst")
+"""Gossip without loss, partly in VXLAN. mergecap has merged two captures whose clocks differ."""
 A, B, C = ("10.0.0.1", 7946), ("10.0.0.2", 7946), ("10.0.0.3", 7946)
 DIALER = ("10.0.0.1", 40000)
+HOSTS = "192.0.2.1", "192.0.2.2"
+"""The ends of a tunnel."""
 FIN, SYN, ACK = 1, 2, 16
 UDP, TCP = 17, 6
 ETHERNET, RAW, SLL, SLL2 = 1, 101, 113, 276
@@ -64,6 +71,35 @@ def on_link(link_type, packet, interface=1, direction=0):
         SLL2: struct.pack(">H2xIHBB8x", kind, interface, 1, direction, 6),
     }
     return headers.get(link_type, b"") + packet
+
+
+def vxlan(packet, port=4789, flags=b"\x08\0\0\0", hosts=HOSTS):
+    header = flags + b"\0\0\x07\0"
+    return udp((hosts[0], 50000), (hosts[1], port), header + on_link(ETHERNET, packet))
+
+
+def geneve(packet, port=6081, options=b"", is_ethernet=True, hosts=HOSTS):
+    kind = 0x6558 if is_ethernet else 0x86DD if packet[0] >> 4 == 6 else 0x0800
+    header = struct.pack(">BxHI", len(options) // 4, kind, 7 << 8) + options
+    frame = on_link(ETHERNET, packet) if is_ethernet else packet
+    return udp((hosts[0], 50000), (hosts[1], port), header + frame)
+
+
+def ip_in_ip(packet, hosts=HOSTS):
+    return ip((hosts[0], 0), (hosts[1], 0), 41 if packet[0] >> 4 == 6 else 4, packet)
+
+
+TUNNELS = {
+    "VXLAN": vxlan,
+    "VXLAN on Linux's port": partial(vxlan, port=8472),
+    "VXLAN with a group policy": partial(vxlan, port=8472, flags=b"\x88\0\x12\x34"),
+    "VXLAN on another port": partial(vxlan, port=7777),
+    "Geneve": geneve,
+    "Geneve with options": partial(geneve, options=b"\x01\x02\x03\x01data"),
+    "Geneve without Ethernet": partial(geneve, is_ethernet=False),
+    "Geneve on another port": partial(geneve, port=7777),
+    "IP-in-IP": ip_in_ip,
+}
 
 
 def timed(frames):

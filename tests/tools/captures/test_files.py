@@ -3,7 +3,10 @@
 import gzip
 import io
 import os
+import struct
 import tracemalloc
+import zlib
+from compression import zstd
 from contextlib import suppress
 from pathlib import Path
 
@@ -53,7 +56,7 @@ def test_each_link_type_is_read(command, link_type, ends):
 
 @pytest.mark.parametrize("order", "<>")
 @pytest.mark.parametrize("ticks", [10**6, 10**9])
-@pytest.mark.parametrize("pack", [bytes, gzip.compress])
+@pytest.mark.parametrize("pack", [bytes, gzip.compress, zstd.compress])
 def test_times_count_from_the_first_frame_in_each_variant_of_pcap(command, order, ticks, pack):
     frames = [(0.25, udp(A, B, ping(1))), (1.5, udp(A, B, ping(2)))]
     Path("capture").write_bytes(pack(pcap(frames, order=order, ticks=ticks)))
@@ -160,6 +163,7 @@ MIXED = [
     ip(A, B, UDP, udp_header(A, B, ping())[16:], 9, (16, False)),
     tcp(DIALER, B, 0, build.stream(build.state(a=A, b=B)), build.SYN),
     tcp(DIALER, A, 0, dskit.frame_packet("10.0.0.1:7946", ping()), build.FIN),
+    *(wrap(udp(A, B, ping())) for wrap in build.TUNNELS.values()),
 ]
 SAMPLES = [
     CONSUL.read_bytes()[:6000],
@@ -209,8 +213,42 @@ def test_memory_does_not_grow_with_the_capture(monkeypatch):
 
 
 @pytest.mark.parametrize("words", [("replay", "--packets"), ("measure", "--capture"), ("report",)])
-def test_truncated_gzip_file_is_reported_as_such(command, words):
-    Path("file.gz").write_bytes(gzip.compress(CONSUL.read_bytes())[:-100])
-    outcome = command(*words, "file.gz")
-    assert outcome.status == 2
-    assert "file.gz: damaged gzip file" in outcome.err
+@pytest.mark.parametrize("pack", [gzip.compress, zstd.compress], ids=["gzip", "zstd"])
+def test_unreadable_compressed_file_is_reported_as_such(command, words, pack):
+    packed = pack(CONSUL.read_bytes())
+    for data, problem in (packed[:9], "truncated before any data"), (packed + b"junk", "damaged"):
+        Path("file").write_bytes(data)
+        outcome = command(*words, "file")
+        assert outcome.status == 2
+        assert f"file: the compressed file is {problem}" in outcome.err
+
+
+def test_truncated_gzip_file_is_read_like_a_truncated_plain_file(command):
+    packed = gzip.compress(CONSUL.read_bytes())[:-1000]
+    lines, notes = decode(command, packed)
+    assert (lines, notes) == decode(command, zlib.decompressobj(31).decompress(packed))
+    assert len(lines) > 100
+    assert notes[-1].startswith("the capture is truncated after")
+
+
+@pytest.mark.parametrize("pack", [gzip.compress, zstd.compress], ids=["gzip", "zstd"])
+def test_compressed_file_that_is_cut_between_two_frames_has_a_notice(command, pack):
+    lines, notes = decode(command, pack(FORMATS["pcap"]) + pack(b"more frames")[:6])
+    assert (len(lines), notes) == (3, ["the capture is truncated after 3 frames"])
+
+
+def test_zstd_file_may_start_with_a_skippable_frame(command):
+    data = b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(pcap(THREE[:1]))
+    assert decode(command, data) == ([PING], [])
+
+
+def test_comments_need_not_be_utf8(command):
+    comment = struct.pack("<HH", 1, 4) + "café".encode("latin-1") + bytes(4)
+    frame = THREE[0] + bytes(-len(THREE[0]) % 4)
+    bodies = {
+        0x0A0D0D0A: struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1),
+        1: struct.pack("<H6x", RAW),
+        6: struct.pack("<12xII", len(THREE[0]), len(THREE[0])) + frame,
+    }
+    data = b"".join(build.block(kind, body + comment) for kind, body in bodies.items())
+    assert decode(command, data) == ([PING], [])

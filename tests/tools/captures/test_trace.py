@@ -224,6 +224,28 @@ def test_gossip_is_recognized_on_any_port_and_other_programs_are_listed(command)
     )
 
 
+@pytest.mark.parametrize("head", [b"\x08", b"\x03\x80", b"\x01\0\0\x01", b"\x02\x81"])
+def test_packet_that_only_quotes_gossip_gives_no_line(command, head):
+    frames = [udp(DIALER, (B[0], 6343), head + udp(A, B, ping()))]
+    lines, notes = decode(command, pcap(frames))
+    assert lines == []
+    assert notes[-1].startswith("ignored the traffic on 6343/udp, in which no gossip")
+
+
+@pytest.mark.parametrize("middle", [b"\x00\x80", b"\x02\x80", b"\x16\x03"])
+def test_middle_of_a_connection_is_not_taken_for_a_message(command, middle):
+    lines, _ = decode(command, pcap([udp(A, B, ping()), tcp(DIALER, B, 50, middle)]))
+    assert lines[1].endswith("the start of the connection is not in the capture")
+
+
+def test_default_port_does_not_make_another_program_a_member(command):
+    frames = [udp(A, B, b"\x08\x15 looks like a user message")]
+    frames += connection(b"\x00" + pack({"ServiceMethod": "Status.Ping"}))
+    lines, notes = decode(command, pcap(frames))
+    assert lines == []
+    assert notes[-1].startswith("ignored the traffic on 7946/udp and 7946/tcp, in which no gossip")
+
+
 def test_control_characters_in_a_name_are_quoted(command):
     lines, _ = decode(command, pcap([udp(A, B, ping(source="\x1b[2J"))]))
     assert lines == ['"\\u001b[2J" > b udp ping seq=1']

@@ -10,7 +10,21 @@ import pytest
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.tools.measure.capture import COMMAND, study_capture, study_listing
-from tests.tools.captures.frames import ACK, CONSUL, DIALER, SLL2, SYN, B, on_link, pcap, tcp
+from tests.tools.captures.frames import (
+    ACK,
+    CONSUL,
+    DIALER,
+    MERGED,
+    RAW,
+    SLL2,
+    SYN,
+    TUNNELS,
+    B,
+    on_link,
+    pcap,
+    pcapng,
+    tcp,
+)
 
 HEAD = "tcp.stream\ttcp.len\ttcp.analysis.initial_rtt\ttcp.analysis.retransmission\n"
 SEGMENTS = f"""\
@@ -93,6 +107,77 @@ def test_copies_from_other_interfaces_are_no_retransmissions(tmp_path):
     copies = [(time + n / 100, on_link(SLL2, one, n)) for time, one in frames for n in (0, 1)]
     found = measured(tmp_path, copies, link_type=SLL2)
     assert (found.network.latency, found.network.loss) == (Latency("constant", 0.02), 0)
+
+
+def test_real_merged_capture_has_no_loss():
+    assert study_capture(MERGED).network.loss == 0
+
+
+def exchange(*pieces, ip_ids=True):
+    """Return the frames of a connection whose pieces are `(time, position, size)`."""
+    frames = handshake(DIALER[1])
+    frames += [(time, tcp(DIALER, B, 101 + start, bytes(size))) for time, start, size in pieces]
+    return [
+        (time, frame[:4] + (number * ip_ids).to_bytes(2) + frame[6:])
+        for number, (time, frame) in enumerate(frames, 1)
+    ]
+
+
+def merged(first, second, offset):
+    """Return `(interface, time, frame)` for the captures of two hosts, in the order of time."""
+    frames = [(0, time + 300, frame) for time, frame in first]
+    frames += [(1, time + 300 + offset, frame) for time, frame in second]
+    return sorted(frames, key=lambda one: one[1])
+
+
+LOSSY = (0.05, 0, 100), (0.06, 100, 100), (0.07, 200, 100), (0.3, 200, 100)
+WHOLE, SPLIT = [(0.05, 0, 200)], [(0.05, 0, 100), (0.051, 100, 100)]
+
+
+@pytest.mark.parametrize("offset", [-200, -3, 0.1, 0.5, 3, 200])
+@pytest.mark.parametrize(("pieces", "loss"), [(LOSSY[:3], 0), (LOSSY, 0.25)])
+def test_clock_offset_in_a_merged_capture_changes_nothing(tmp_path, offset, pieces, loss):
+    frames = merged(exchange(*pieces), exchange(*pieces), offset)
+    found = measured(tmp_path, [frame[1:] for frame in frames]).network
+    assert (found.latency, found.loss) == (Latency("constant", 0.02), loss)
+
+
+@pytest.mark.parametrize("offset", [0.5, 3])
+@pytest.mark.parametrize(
+    "hosts",
+    [(exchange(*WHOLE), exchange(*SPLIT)), [exchange(*SPLIT, ip_ids=False)] * 2],
+    ids=["segmentation offload", "no IP IDs"],
+)
+def test_merged_capture_with_unrecognizable_copies_needs_an_interface_per_host(
+    tmp_path, hosts, offset
+):
+    frames = merged(*hosts, offset)
+    with pytest.raises(UsageError, match=r"two hosts whose clocks differ.*mergecap -I none"):
+        measured(tmp_path, [frame[1:] for frame in frames])
+    (tmp_path / "capture").write_bytes(pcapng([(RAW, 6)] * 2, frames))
+    found = study_capture(tmp_path / "capture").network
+    assert (found.latency, found.loss) == (Latency("constant", 0.02), 0)
+
+
+def test_doubled_handshake_puts_older_connections_in_doubt_too(tmp_path):
+    older = [(n / 10, tcp((DIALER[0], 1000), B, 100 * n, bytes(100))) for n in range(50)]
+    frames = merged(*[exchange(ip_ids=False) + older] * 2, 3)
+    with pytest.raises(UsageError, match="two hosts whose clocks differ"):
+        measured(tmp_path, [frame[1:] for frame in frames])
+
+
+def test_one_duplicated_syn_among_many_handshakes_is_tolerated(tmp_path):
+    frames = [frame for port in range(30) for frame in handshake(1000 + port, port - 30)]
+    lossy = exchange(*LOSSY)
+    frames += [*lossy[:3], (0.045, lossy[0][1]), *lossy[3:]]
+    assert measured(tmp_path, frames).network.loss == 0.25
+
+
+@pytest.mark.parametrize("wrap", TUNNELS.values(), ids=TUNNELS)
+def test_connections_in_a_tunnel_are_measured(tmp_path, wrap):
+    frames = [(time, wrap(frame)) for time, frame in exchange(*LOSSY)]
+    found = measured(tmp_path, frames, snap_length=128).network
+    assert (found.latency, found.loss) == (Latency("constant", 0.02), 0.25)
 
 
 def test_pcap_without_a_handshake_is_rejected_with_what_was_ignored(tmp_path):

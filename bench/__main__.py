@@ -1,7 +1,5 @@
 """All benchmarks, one after another; a name as argument runs one of them."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -5,8 +5,6 @@ counts as seen when the log names it (`EventMemberJoin`). Joins start when all p
 The Serf agents carry the tags of a Nomad server: bare ones fit thrice as often into a datagram.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import statistics

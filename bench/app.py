@@ -1,7 +1,5 @@
 """CPU time of simulated applications: an idle one, and aiohttp here and on simloop."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import importlib

@@ -9,8 +9,6 @@ connection of each packet has about ten frames that the simulator omits. A captu
 later times until it has the requested size.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import subprocess

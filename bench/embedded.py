@@ -8,8 +8,6 @@ join the first one over loopback, one after another: kinship rejects part of a b
 retries those much later.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import base64

@@ -3,8 +3,6 @@
 Run `scripts/compile_core.py` in the other checkout first, so that both have their C modules.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import subprocess

@@ -8,8 +8,6 @@ share it, and the figures say little. Where the machine has other work, which ta
 agent's core too, the steadier figures are those by processor time.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

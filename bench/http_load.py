@@ -3,8 +3,6 @@
 `wrk` makes it if it is there; else a client of our own, which costs about as much as the server.
 """
 
-from __future__ import annotations
-
 import re
 import selectors
 import shutil

@@ -5,8 +5,6 @@ python -m bench large join --nodes 1000  servers boot 10 ms apart and join the f
 python -m bench large model              one crash among a million, until the last member knows
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import resource

@@ -3,8 +3,6 @@
 It needs `serf`, and runs in new network and PID namespaces.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -8,8 +8,6 @@ A packet takes claims from the front of the ring, and returns them to its back. 
 been superseded is dropped when it reaches the front, so nothing is searched or shifted.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import NamedTuple

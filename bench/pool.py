@@ -10,8 +10,6 @@ that lack a member join the first one again, as in `swimnomad cluster up`. With 
 they wait, and a pool of 600 nodes is then unlikely to converge within `--limit`.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -1,7 +1,5 @@
 """CPU time of simulated programs: the shop of `examples/shop`, with one order per second."""
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

@@ -1,7 +1,5 @@
 """Detection time and idle traffic of our gossip and of the protocols in `examples/gossip`."""
 
-from __future__ import annotations
-
 import statistics
 from typing import Any
 

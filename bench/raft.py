@@ -7,8 +7,6 @@ synchronised it. An election is the time from SIGKILL for the leader until both 
 new one; with `raft_multiplier` 1 a follower waits one to two seconds before it stands.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

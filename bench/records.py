@@ -10,8 +10,6 @@ command `swimnomad run SCENARIO`, with and without that flag: both start Python,
 writes the page and the journal.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import multiprocessing

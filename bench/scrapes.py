@@ -3,8 +3,6 @@
 An argument replaces the number of clients that Prometheus scrapes.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

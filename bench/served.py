@@ -1,7 +1,5 @@
 """The cost of `cluster up --on sim`, beside real agents in the same run."""
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

@@ -12,8 +12,6 @@ the command to one core with `taskset -c 0`.
 kinship does not publish its simulator as a package, so it appears only in the rows of real members.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib.util
 import json

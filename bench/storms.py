@@ -10,8 +10,6 @@ after the other. The rows with memberlist need Go. The estimate is the one that 
 print before many runs. It omits the start of Python, and should be right within a factor of 3.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

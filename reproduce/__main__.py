@@ -5,8 +5,6 @@ reproduce/results.json. With --keep a full run of some does the same for those a
 as they were.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

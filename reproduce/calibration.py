@@ -6,8 +6,6 @@ seeds that the search has not seen and without any weighting. A network passes i
 rate exceeds its 95% bound. The exit status is 1 if more than a tenth of the networks fail.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import random

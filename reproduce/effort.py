@@ -1,7 +1,5 @@
 """How much an experiment may do: trials, processes, the seed that everything follows from."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor

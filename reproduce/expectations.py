@@ -3,8 +3,6 @@
 Bands are fixed here and nowhere else. A row that misses stays; `reasons` says what is known of why.
 """
 
-from __future__ import annotations
-
 import math
 
 from reproduce.experiments.dissemination import infection_model, least_rounds, push_model

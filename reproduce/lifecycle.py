@@ -4,8 +4,6 @@
 them on `hosts`, with those programs on PATH, in about ten minutes for each.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Updates the tables in measurements.md."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

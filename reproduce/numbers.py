@@ -1,7 +1,5 @@
 """Small statistics: means, medians and percentiles of lists of numbers."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

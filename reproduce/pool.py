@@ -1,7 +1,5 @@
 """A pool of gossip nodes in a simulated world that all know each other from the beginning."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -5,8 +5,6 @@ python -m reproduce.probing loss    ten minutes and ten single rounds on each, w
 python -m reproduce.probing speed   10 members of each product, and 300 of our own
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

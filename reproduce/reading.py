@@ -7,8 +7,6 @@ that waking up does not count. Suspicions of unknown members stand for gossip: t
 looked up and dropped. A ping is answered on top.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

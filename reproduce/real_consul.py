@@ -4,8 +4,6 @@ Runs `swimnomad compare` on three built-in scenarios, and writes the table into
 reproduce/measurements.md. It needs `consul` on PATH and takes about 15 minutes, mostly idle.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

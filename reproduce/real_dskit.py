@@ -4,8 +4,6 @@ Runs each experiment on `examples/dskit` and in the simulator, and prints a tabl
 need `dskit-node` on PATH, take about 20 minutes, mostly idle, and are stored in `real_dskit.json`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

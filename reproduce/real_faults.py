@@ -5,8 +5,6 @@ It writes the table in reproduce/measurements.md. The real runs need `consul`, `
 `real_faults.json`. `--only TEXT` repeats only the rows whose key there contains the text.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

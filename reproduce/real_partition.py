@@ -4,8 +4,6 @@
 `consul` on PATH, in about seven minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

@@ -10,8 +10,6 @@ the others. A killed agent is started again, and is killed again at the earliest
 have seen it return.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Known reasons why a row misses its band. A reason is shown only while the row misses."""
 
-from __future__ import annotations
-
 REASONS: dict[str, str] = {
     "kill-100-p99": """
 the published figure comes from only 30 kills, so it reflects the slowest one of them. Real Serf

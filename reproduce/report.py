@@ -1,7 +1,5 @@
 """Runs put into words: the page docs/explanation/reproduction.md, and lines for the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from textwrap import fill
 

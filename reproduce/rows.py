@@ -1,7 +1,5 @@
 """What a row of the table is made of: an expectation with its band, and what was measured."""
 
-from __future__ import annotations
-
 import math
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """The setup of each experiment, including the choices that its source leaves open."""
 
-from __future__ import annotations
-
 SETUPS: dict[str, str] = {
     "swim-detection": """
 Profile `paper` with only the failure detector: no gossip, push/pull, TCP pings, suspicion timeout,

@@ -6,8 +6,6 @@ Each run is one sample, because the failure events within a run are not independ
 samples have different seeds, since runs with the same seed share their timer phases.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Mapping, Sequence

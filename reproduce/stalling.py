@@ -9,8 +9,6 @@ What came in meanwhile is not read in no time, either: one message takes `readin
 that is free only for moments falls behind. How long it took theirs is not known.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

@@ -5,8 +5,6 @@ reproduce/measurements.md. `--real NAME` reruns them on real agents: Linux, as r
 the program serf, on a machine that has little else to do.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import platform

@@ -3,8 +3,6 @@
 Run by `python -m reproduce.starved --real` inside of a place that vanishes with that command.
 """
 
-from __future__ import annotations
-
 import random
 import selectors
 import signal

@@ -1,7 +1,5 @@
 """What is asked of starved members, real and simulated, and how an answer is counted."""
 
-from __future__ import annotations
-
 from reproduce.numbers import median
 from swimnomad.base.names import Value
 

@@ -4,8 +4,6 @@
 the router between the hosts, and so is the machine from which `probe` and `diagnose` run.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -5,8 +5,6 @@ without any, the one with the fastest typical detection is the best, however man
 changes. The exit status is 1 if a recommendation detects a crash more than 20% later.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

@@ -4,8 +4,6 @@ For each example it asks `tune` for settings, then simulates crashes and stalls 
 the defaults. Stalls have the durations that the network gives them, and nothing is extrapolated.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import sys

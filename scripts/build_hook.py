@@ -1,7 +1,5 @@
 """Add compiled modules to a wheel according to SWIMNOMAD_COMPILE; see docs/explanation/speed.md."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import tempfile

@@ -1,7 +1,5 @@
 """Generate docs/reference/commands.md from the Click definitions of the commands."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

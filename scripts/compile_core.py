@@ -7,8 +7,6 @@
 The core is never compiled in the checkout itself, where it would hide later changes of the source.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -5,8 +5,6 @@ separated by commas. `--check` changes nothing and fails if the table is stale,
 or if a row has no test that is not marked as `otherwise`.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

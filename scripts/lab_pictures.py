@@ -5,8 +5,6 @@
 The clusters are simulated and the clock is stopped, so every run gives the same states.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from tempfile import TemporaryDirectory
 

@@ -3,8 +3,6 @@
 pip would have to install a build backend first, and the demo would begin seconds later.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Generate the manual's list of log messages from the catalog; `--check` only compares them."""
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Writes the tables of the metrics that simulated nodes lack into docs/reference/metrics.md."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Write docs/openapi.json, the description of the HTTP API; `--check` fails if it is stale."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

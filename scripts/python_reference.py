@@ -1,11 +1,10 @@
 """Render the API reference from the names that `swimnomad` exports; run by `python_api.py`."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re
 import textwrap
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import Any
@@ -83,7 +82,8 @@ def members(owner: str, kind: type) -> Iterator[str]:
             continue
         if isinstance(value, property) and value.fget is not None:
             yield f"### `{owner}.{name}`"
-            yield code(f"{name}: {value.fget.__annotations__['return']}")
+            annotations = get_annotations(value.fget, format=Format.STRING)
+            yield code(f"{name}: {annotations['return']}")
             yield from prose(inspect.getdoc(value) or "")
         elif inspect.isfunction(value):
             yield f"### `{owner}.{name}`"

@@ -8,8 +8,6 @@ They are parts of real reports, drawn by Chromium without a window.
 The runs are simulated, so the same program draws the same pictures.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import subprocess

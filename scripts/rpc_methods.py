@@ -1,7 +1,5 @@
 """Writes docs/reference/rpc-methods.md from the declarations of the API."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from swimnomad.nomad.api.fields import wire_names

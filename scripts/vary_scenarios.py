@@ -6,8 +6,6 @@
 A failure can be a true result. `scenarios/README.md` explains those that are known.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal

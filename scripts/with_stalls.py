@@ -3,8 +3,6 @@
 This finds tests that fail on an overloaded machine. It needs root, for real-time scheduling.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import os

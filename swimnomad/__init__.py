@@ -7,8 +7,6 @@ This marker keeps pytest from warning if the module was imported before pytest s
 PYTEST_DONT_REWRITE
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 
 from swimnomad.base.version import __version__ as __version__

@@ -4,8 +4,6 @@ A peer's error (`MalformedMessage`) never escapes the core; it becomes an event.
 (`UsageError`) is raised before any state changes. Internal bugs fail an `assert`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from functools import partial

@@ -3,8 +3,6 @@
 Commands and waits advance virtual time until they complete.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import random
 import uuid

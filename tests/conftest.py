@@ -1,7 +1,5 @@
 """Shared test configuration."""
 
-from __future__ import annotations
-
 import gc
 import importlib
 import inspect

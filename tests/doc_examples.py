@@ -7,8 +7,6 @@ for any number of lines. A `yaml` block that starts with `# NAME.yaml` is saved 
 After changing the program's output, update the docs with `python -m tests.doc_examples`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

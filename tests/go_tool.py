@@ -1,7 +1,5 @@
 """Wrappers for Go's profile and trace tools."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ This is a minimal driver without protocol rules: a heap of (time, sequence, acti
 stream data arrive after `latency`, unless the link drops them.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Parses docs/reference/metrics.md and finds undocumented metrics."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Iterator

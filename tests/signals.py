@@ -4,8 +4,6 @@ Agents run in their own process groups, so a signal to pytest's group does not r
 only if the clean-up of their test runs.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from functools import partial

@@ -1,7 +1,5 @@
 """README and tutorial commands work and print the documented output."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.doc_examples import PAGES, VARIES, Example, comparable, elided, examples, run

@@ -1,7 +1,5 @@
 """Links and files referenced in the documentation exist."""
 
-from __future__ import annotations
-
 import re
 import runpy
 import subprocess

@@ -1,7 +1,5 @@
 """The package's exception classes."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

@@ -1,7 +1,5 @@
 """Follows "Add a fault" in CONTRIBUTING.md on a copy of the project, and runs the new fault."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

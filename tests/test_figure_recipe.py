@@ -1,7 +1,5 @@
 """Follows "Add a figure" in CONTRIBUTING.md on a copy of the project, and looks for the figure."""
 
-from __future__ import annotations
-
 import csv
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Directory sizes, a run's imports, and old import paths. `lint-imports` checks the layers."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

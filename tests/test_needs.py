@@ -1,7 +1,5 @@
 """A test with a missing requirement is skipped with the reason, or fails under `--stage`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.needs import why_missing

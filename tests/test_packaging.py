@@ -4,8 +4,6 @@ Nothing is downloaded: the wheel is built with the installed backend, and the ne
 this one's dependencies.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

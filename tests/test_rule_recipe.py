@@ -1,7 +1,5 @@
 """Follows "Try another protocol rule" in CONTRIBUTING.md on a copy of the project."""
 
-from __future__ import annotations
-
 import csv
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The experiments: each runs nodes, looks, and returns what it saw, row by row."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from reproduce.effort import Effort

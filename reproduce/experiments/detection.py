@@ -6,8 +6,6 @@ suspicion is asked for, when somebody suspects it). Then it goes on running and 
 another victim: each trial thus has all n - 1 others as its probers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from reproduce.effort import Effort

@@ -3,8 +3,6 @@
 The update is a member's new metadata: every other node announces it when it hears of it.
 """
 
-from __future__ import annotations
-
 import math
 
 from reproduce.effort import Effort

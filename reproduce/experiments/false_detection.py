@@ -1,7 +1,5 @@
 """How often loss alone makes the failure detector accuse a live member."""
 
-from __future__ import annotations
-
 import math
 
 from reproduce.effort import Effort

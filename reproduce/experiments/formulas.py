@@ -4,8 +4,6 @@ The suspicion time-out of the first SWIM implementation is no formula of the pro
 nodes as a fixed time, and what is measured is how long their suspicions then last.
 """
 
-from __future__ import annotations
-
 import math
 
 from reproduce.effort import Effort

@@ -1,7 +1,5 @@
 """`kill -9` in pools as memberlist and Serf run them: when do the others report the failure?"""
 
-from __future__ import annotations
-
 from reproduce.effort import Effort
 from reproduce.numbers import median, percentile
 from reproduce.pool import Pool, Settings, settings_of

@@ -6,8 +6,6 @@ comes to accuse healthy ones. What is counted as a false positive is a failure r
 member that was never paused.
 """
 
-from __future__ import annotations
-
 import math
 from itertools import pairwise
 

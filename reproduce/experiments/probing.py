@@ -1,7 +1,5 @@
 """What the failure detector costs and how evenly it looks: messages, and gaps of round-robin."""
 
-from __future__ import annotations
-
 from reproduce.effort import Effort
 from reproduce.experiments.detection import INSTANT, PERIOD, Trials
 from reproduce.pool import BARE, Pool, settings_of

@@ -5,8 +5,6 @@
 ingress, so both are run. A stable view would be one without the faulty members.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from reproduce.effort import Effort

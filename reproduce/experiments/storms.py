@@ -1,7 +1,5 @@
 """Results about large pools: Rapid's bootstrap and traffic, and HashiCorp's scale test."""
 
-from __future__ import annotations
-
 from functools import partial
 from statistics import fmean
 

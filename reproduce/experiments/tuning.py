@@ -1,7 +1,5 @@
 """What single settings change: suspicion multipliers, retransmissions, and loss alone."""
 
-from __future__ import annotations
-
 from reproduce.effort import Effort
 from reproduce.experiments.kills import Kill, Report, kill_one
 from reproduce.experiments.lifeguard import READING

@@ -1,7 +1,5 @@
 """Start a Kubernetes without a route out, and try rollouts or repairs in it. Run this as root."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Breaks clusters on Kubernetes, runs `diagnose`, and executes the commands that it prints."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Breaks a Helm release, and executes what `diagnose` and `tune` print about it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Real Consul, installed with real Helm from the directory `chart`."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import threading

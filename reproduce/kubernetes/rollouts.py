@@ -1,7 +1,5 @@
 """Compares what `run rollout --like` predicts with what `kubectl rollout restart` then does."""
 
-from __future__ import annotations
-
 import statistics
 import threading
 import time  # noqa: TID251 - real programs

@@ -5,8 +5,6 @@ for each. That needs Linux, and the programs of `reproduce.testbed` on PATH. To 
 plain memberlist, run `go build -C reproduce/load/member -o DIRECTORY/memberlist-node`.
 """
 
-from __future__ import annotations
-
 import argparse
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

@@ -1,7 +1,5 @@
 """The cases that run on both a real program and the simulators. Times are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal

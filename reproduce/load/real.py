@@ -1,7 +1,5 @@
 """Runs a case on real programs, in network namespaces with no route out."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

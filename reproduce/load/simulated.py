@@ -1,7 +1,5 @@
 """Runs a case on `sim` or on the model."""
 
-from __future__ import annotations
-
 import json
 import random
 

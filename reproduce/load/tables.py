@@ -1,7 +1,5 @@
 """Compares the recorded real runs with simulated ones."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Try the named states, or all, and print the outcome of each."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """Consul and Nomad clusters in which a running node has the address of a stopped server."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from reproduce.repairs.cluster import Cluster, Step

@@ -1,7 +1,5 @@
 """Alertmanager replicas that do not gossip with their peers."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from reproduce.repairs.cluster import THREE, Cluster

@@ -1,7 +1,5 @@
 """TLS certificates for the servers of a cluster."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs the code of this checkout, even if another checkout is the installed one."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A cluster of real programs whose nodes keep their data, and on which repair steps can run."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Broken dskit rings and gossip pools."""
 
-from __future__ import annotations
-
 from reproduce.repairs.cluster import THREE, Cluster
 from reproduce.repairs.states import (
     by_hand,

@@ -1,7 +1,5 @@
 """Consul and Nomad clusters in which a firewall blocks one port."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from reproduce.repairs.cluster import Cluster

@@ -1,7 +1,5 @@
 """States in which `diagnose` must find nothing."""
 
-from __future__ import annotations
-
 import ssl
 
 from reproduce.repairs.certificates import create_certificates

@@ -1,7 +1,5 @@
 """Consul and Nomad nodes that have failed, or are outside their cluster."""
 
-from __future__ import annotations
-
 import base64
 
 from reproduce.repairs.cluster import THREE, Cluster

@@ -1,7 +1,5 @@
 """Consul and Nomad clusters without a leader."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """Selects the repair that applies to a state by its cause and its premises."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

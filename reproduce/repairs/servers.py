@@ -1,7 +1,5 @@
 """Consul and Nomad clusters with a leader and a faulty server."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

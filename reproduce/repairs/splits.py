@@ -1,7 +1,5 @@
 """Two Raft clusters with one name."""
 
-from __future__ import annotations
-
 from reproduce.repairs.cluster import THREE, Cluster
 from reproduce.repairs.states import (
     by_hand,

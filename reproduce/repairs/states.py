@@ -3,8 +3,6 @@
 Each state is a function that breaks a new cluster, and returns once the damage has settled.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Runs `diagnose` on one state, and follows its repair."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -3,8 +3,6 @@
 Exact runs that are stored are not repeated, so the command can be interrupted and started again.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import sys

@@ -4,8 +4,6 @@ Both run the same trials, with different random draws. The means agree if they d
 than chance explains (the 99 % interval of the paired differences), or by less than 5 %.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Sequence

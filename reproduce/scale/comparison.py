@@ -1,7 +1,5 @@
 """The tables that compare the model with the exact simulator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from reproduce.scale.agreement import Agreement, agreement

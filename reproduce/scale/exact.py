@@ -1,7 +1,5 @@
 """A trial on the exact simulator, with gossip nodes that have no Serf on top."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import permutations
 

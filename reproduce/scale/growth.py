@@ -1,7 +1,5 @@
 """The table of cost and detection from ten to a million members, on the model."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator, Sequence
 from statistics import median

@@ -1,7 +1,5 @@
 """A trial on the model."""
 
-from __future__ import annotations
-
 import random
 
 import numpy as np

@@ -4,8 +4,6 @@ HashiCorp's "Consul Scale Test Report to Observe Gossip Stability" made this com
 agents. Its churn rate is not known to us, so several are run. The slow runs are stored.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

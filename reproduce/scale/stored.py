@@ -1,7 +1,5 @@
 """The figures of the exact simulator, kept in a file because they take hours."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

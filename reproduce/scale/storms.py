@@ -4,8 +4,6 @@ Two means agree if they are within 15% of the simulator's, or within three stand
 difference. The simulator's runs are slow and few, so the error comes from the spread of both sides.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import sys

@@ -5,8 +5,6 @@ off, all at the same moment. The last two come back at about the time when a sus
 where a small error in any rule changes the number of false verdicts most.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import Any, NamedTuple

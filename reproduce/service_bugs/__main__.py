@@ -1,7 +1,5 @@
 """Run `swimnomad explore` on the buggy and the fixed variant of each service, and print a table."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

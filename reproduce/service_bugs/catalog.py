@@ -1,7 +1,5 @@
 """The services, and the scenario that runs each."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

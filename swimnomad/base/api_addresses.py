@@ -3,8 +3,6 @@
 Every command imports this, so it must stay light.
 """
 
-from __future__ import annotations
-
 import os
 import re
 

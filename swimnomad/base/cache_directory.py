@@ -1,7 +1,5 @@
 """The directory for files that can be computed again."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 That directory may hold untrusted files, such as a `trio.py` that came with a scenario.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The CPU quotas of Linux cgroups, which the simulator imitates."""
 
-from __future__ import annotations
-
 PERIOD = 100_000
 """The kernel's default period, in microseconds."""
 QUOTA_MIN, PERIOD_MAX = 1_000, 1_000_000

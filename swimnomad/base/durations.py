@@ -3,8 +3,6 @@
 Source: Go's time package, ParseDuration, Duration.String.
 """
 
-from __future__ import annotations
-
 import re
 
 from swimnomad.errors import UsageError

@@ -1,7 +1,5 @@
 """Encodes link faults as JSON, and parses hand-written ones with helpful error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -6,8 +6,6 @@ generator it is given and never reads a clock. A disabled fault consumes no rand
 new kind of fault does not change seeded runs that do not use it.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from bisect import bisect_right

@@ -1,7 +1,5 @@
 """The limit on open files, which is often 1,024 unless a program raises it."""
 
-from __future__ import annotations
-
 import resource
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The environment variables whose values may be shown. Any other variable may hold a secret."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

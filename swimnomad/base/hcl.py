@@ -11,8 +11,6 @@ of the file name. Keys keep their case here; callers match them case-insensitive
            | "[" [ value { "," value } [","] ] "]" | object-in-braces
 """
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_left

@@ -5,8 +5,6 @@ It does no I/O and reads no clock: `timeslices.run_sliced` decides when to suspe
 change at any `yield`, so take a snapshot of what you need in the first step.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import chain, pairwise

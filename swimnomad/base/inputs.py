@@ -1,7 +1,5 @@
 """Tracks the files that a command reads, so that `check_outputs` can protect them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

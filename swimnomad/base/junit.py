@@ -1,7 +1,5 @@
 """Writes test results as JUnit XML, which most CI systems can show."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Basic types shared by all packages: values, addresses, streams and operation IDs."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable
 from functools import lru_cache, partial

@@ -3,8 +3,6 @@
 Each is a faster equivalent of a Python implementation, and tests compare the two.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any
 

@@ -4,8 +4,6 @@ Scenarios number their nodes as `node-3` and `client-1`, and Compose and `cluste
 `c1`. Both forms work on every cluster. A node's own name always wins over another node's alias.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The kinds of output file."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -9,8 +9,6 @@ A symbolic link is followed and kept. Pipes, terminals and this process's own de
 `/dev/stdout`, are written to directly, because they hold nothing that could be lost.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -5,8 +5,6 @@ they are all identical, and a failure changes a single row. Full copies would ne
 in the cluster size: 2 GB per table at 10,000 members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, ItemsView, Iterator, Mapping, MutableMapping, ValuesView
 from typing import Any
 

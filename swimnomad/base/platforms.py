@@ -3,8 +3,6 @@
 Call them before importing a module that needs the feature.
 """
 
-from __future__ import annotations
-
 import sys
 
 from swimnomad.errors import UsageError

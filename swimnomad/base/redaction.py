@@ -6,8 +6,6 @@ variables, `url_masking.py` and `harmless_variables.py` have such lists.
 Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote

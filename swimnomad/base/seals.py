@@ -7,8 +7,6 @@ Where the system or the file system has no such attributes, it is stored in the 
 A seal that is lost or cannot be stored does no harm: the file then counts as the user's.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Spelling suggestions ("did you mean …?") for error messages."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Reads user-supplied text files, whatever their encoding and line endings."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

@@ -3,8 +3,6 @@
 A timer is a hashable key that names what it was set for. Each core has its own type of key.
 """
 
-from __future__ import annotations
-
 from typing import final
 
 from swimnomad.base.names import Value

@@ -3,8 +3,6 @@
 Webhooks, legacy tokens and signed links keep their secret there, and nothing marks it as one.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import takewhile
 

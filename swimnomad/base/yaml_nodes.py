@@ -5,8 +5,6 @@ A few lines of YAML can expand to billions of values (aliases of aliases), to an
 it is composed, and an alias counts as much as its target.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

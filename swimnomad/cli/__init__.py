@@ -4,8 +4,6 @@ The exit status is 0 on success, 1 if an operation or a check failed or its outc
 and 2 for invalid usage or an invalid file. Errors go to standard error, one line each.
 """
 
-from __future__ import annotations
-
 import glob
 import io
 import os

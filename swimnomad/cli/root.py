@@ -1,7 +1,5 @@
 """The root command and its table of lazily imported subcommands."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The HTTP client through which real agents are queried and controlled."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any

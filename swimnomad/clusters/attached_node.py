@@ -1,7 +1,5 @@
 """A node of a running cluster, observed through the interfaces that it offers."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares a cluster with its state before a run."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

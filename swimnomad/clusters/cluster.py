@@ -1,7 +1,5 @@
 """A running cluster: a place, a survey of its members and, unless it is read-only, its faults."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shlex

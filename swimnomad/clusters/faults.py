@@ -1,7 +1,5 @@
 """Injects faults into a running cluster, keeps them in its ledger, and undoes them."""
 
-from __future__ import annotations
-
 import logging
 import secrets
 import shlex

@@ -1,7 +1,5 @@
 """Adds and moves the nodes of a running cluster during a run, and undoes that afterwards."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Protocol
 

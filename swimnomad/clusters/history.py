@@ -1,7 +1,5 @@
 """When each fault on an attached cluster started and ended. `diagnose --attach` reads this."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

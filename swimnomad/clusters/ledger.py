@@ -4,8 +4,6 @@ A fault is written down before it is injected, and crossed out after it is undon
 a killed command may list too much, but never too little.
 """
 
-from __future__ import annotations
-
 import fcntl
 import logging
 import time

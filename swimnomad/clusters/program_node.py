@@ -1,7 +1,5 @@
 """The one interface through which a node's program is observed, wherever it runs."""
 
-from __future__ import annotations
-
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ Any member can announce any address, and any pod can look like the product. So a
 to what the user has named, and to members that the cluster's CA vouches for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import NamedTuple

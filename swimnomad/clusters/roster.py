@@ -1,7 +1,5 @@
 """The nodes of a cluster, with lookup by name and by address."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from contextlib import suppress
 from typing import Generic, TypeVar

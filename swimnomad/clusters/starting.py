@@ -1,7 +1,5 @@
 """Readiness checks for newly started agents, on any backend."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 

@@ -1,7 +1,5 @@
 """Queries the members of a running cluster for their identities and their leader."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import trio

@@ -1,7 +1,5 @@
 """TLS settings for connections to an HTTP API."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Says what a command is waiting for, once the wait is long enough to look like a hang."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -3,8 +3,6 @@
 In Consul the data are keys. In swimnomad's agent they are ACL tokens that have no permissions.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import secrets

@@ -1,7 +1,5 @@
 """Detection of journals truncated by a killed process or a full disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import msgspec

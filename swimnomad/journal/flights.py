@@ -3,8 +3,6 @@
 Packet traces use this for one journal, and reports for the journals of several real agents.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads single lines of a journal, which may be damaged."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

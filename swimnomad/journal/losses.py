@@ -1,7 +1,5 @@
 """Says why a packet of a journal was never read, from the faults that the journal records."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from operator import itemgetter

@@ -6,8 +6,6 @@ agreed. In a region's first election, an empty server gave a full vote: in forma
 candidate that had contacted it before bootstrapping, and in earlier formats to any candidate.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Sequence
 from typing import Final

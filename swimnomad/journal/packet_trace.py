@@ -5,8 +5,6 @@ behind the journal, until every packet has had time to arrive. The journal of a 
 only one node, so the fate of the packets that it sends is unknown.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """The data that a journal records at boot so that a Raft core can be rebuilt."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot

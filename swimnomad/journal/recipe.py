@@ -1,7 +1,5 @@
 """Recipes: the data that a journal records at boot so that a core can be rebuilt."""
 
-from __future__ import annotations
-
 import random
 from typing import Literal
 

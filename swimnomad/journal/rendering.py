@@ -4,8 +4,6 @@ A run renders about a dozen lines per ping, which can cost more than the protoco
 therefore gets a cached template, and rendered names, addresses and timers are cached too.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Callable, Mapping
 from functools import lru_cache

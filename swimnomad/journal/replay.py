@@ -7,8 +7,6 @@ that the core has a source of nondeterminism.
 A truncated journal is compared up to its last complete line.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import deque

@@ -3,8 +3,6 @@
 python -m swimnomad.journal.schema > docs/journal.schema.json
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 Only inputs and configurations are deserialized. Effects are compared as text.
 """
 
-from __future__ import annotations
-
 import enum
 import types
 import typing

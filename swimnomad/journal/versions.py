@@ -1,7 +1,5 @@
 """Replays a journal with the rules of its writer. docs/reference/journals.md lists them."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from typing import Any

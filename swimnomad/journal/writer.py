@@ -8,8 +8,6 @@ A closed journal ends with an end marker. A journal without one was truncated by
 a full disk.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable
 from pathlib import Path

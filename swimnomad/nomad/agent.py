@@ -6,8 +6,6 @@ The facade keeps no protocol state: it reads from the core on every call. All wa
 Source: nomad v1.0.4, command/agent/agent_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property

@@ -3,8 +3,6 @@
 It feeds gossip and Raft events to the state machine in `nomad.duties` and executes its effects.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

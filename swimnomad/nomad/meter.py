@@ -7,8 +7,6 @@ but their `Count` is the number of seconds in which they increased.
 Source: the go-metrics calls in memberlist v0.5.1, serf v0.9.5 and Nomad v1.0.4.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ Nomad's `vault` block is omitted because swimnomad has no Vault integration.
 Source: Nomad v1.0.4, nomad/server.go, Stats; client/client.go, Stats.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

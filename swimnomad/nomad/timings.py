@@ -1,7 +1,5 @@
 """The timings of a Nomad server from which scenarios compute their limits."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 
 HOLD_TIME = 5.0

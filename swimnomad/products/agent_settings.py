@@ -1,7 +1,5 @@
 """The settings of an agent outside its gossip layer: Raft, heartbeats, ring, key and address."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Annotated, Any

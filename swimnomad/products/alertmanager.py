@@ -3,8 +3,6 @@
 Source: prometheus/alertmanager, cluster/cluster.go, Create, and cmd/alertmanager/main.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.products.joining import Fact, Joining

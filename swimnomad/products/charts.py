@@ -5,8 +5,6 @@ Source: the `values.yaml` and templates of hashicorp/consul-k8s (charts/consul),
 bitnami/charts, as of August 2026.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 
 

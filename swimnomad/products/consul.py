@@ -3,8 +3,6 @@
 Source: hashicorp/consul, agent/config/default.go and agent/consul/config.go, DefaultConfig.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from uuid import UUID

@@ -7,8 +7,6 @@ grafana-community/helm-charts, charts/loki and charts/tempo-distributed, and gra
 operations/helm/charts/mimir-distributed with pull request 16332.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Source: hashicorp/memberlist v0.5.1, config.go, and hashicorp/serf v0.10.1, serf/config.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.products.product import WITHOUT_RECONNECT, Product, Profile

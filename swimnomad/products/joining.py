@@ -1,7 +1,5 @@
 """What a node of a product needs in order to join, and where its configuration keeps it."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping
 

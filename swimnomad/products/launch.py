@@ -3,8 +3,6 @@
 Built-in products and the programs in scenario files are described with the same classes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

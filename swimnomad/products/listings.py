@@ -1,7 +1,5 @@
 """Parses what programs say about their members and their leader."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 

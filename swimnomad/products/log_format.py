@@ -1,7 +1,5 @@
 """How to recognise a product's log, and its starts and stops. Messages are in `logs/entries/`."""
 
-from __future__ import annotations
-
 import re
 
 from swimnomad.base.names import Value

@@ -3,8 +3,6 @@
 Source: metallb/metallb, internal/speakerlist/speakerlist.go, New and tryToLoadMemberListConfig.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

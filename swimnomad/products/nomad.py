@@ -3,8 +3,6 @@
 Source: hashicorp/nomad, nomad/config.go, DefaultConfig, and nomad/server.go, setupSerf.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The definition of a product. Settings have swimnomad's names, and durations are in seconds."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from types import MappingProxyType

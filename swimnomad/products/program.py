@@ -1,7 +1,5 @@
 """The programs that nodes run: built-in products, or any command."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

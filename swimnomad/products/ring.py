@@ -4,8 +4,6 @@ Source: grafana/dskit, ring/ring.proto, ring/ring.go (GetReplicationSetForOperat
 ring/replication_strategy.go and kv/memberlist/kv.proto.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

@@ -3,8 +3,6 @@
 Source: hashicorp/serf, cmd/serf/command/agent/config.go and command.go, setupAgent.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

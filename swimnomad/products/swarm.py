@@ -3,8 +3,6 @@
 Source: moby/moby, libnetwork/networkdb/cluster.go, clusterInit.
 """
 
-from __future__ import annotations
-
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import Product, ProductHints
 

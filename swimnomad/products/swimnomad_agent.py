@@ -1,7 +1,5 @@
 """swimnomad's own agent, in which every setting can be changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Formatting of settings as HCL, YAML, command-line flags and Go statements."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -5,8 +5,6 @@ configureMemberlistSettings and periodicRejoin; usecases/cluster/delegate.go, Lo
 usecases/config/environment.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.products.joining import Fact, Joining

@@ -5,8 +5,6 @@ not call back into the run, so a run behaves the same with or without one. `time
 since the cluster was ready, or since the recording started.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Literal
 

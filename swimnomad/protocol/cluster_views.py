@@ -1,7 +1,5 @@
 """What a node says about its cluster."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from swimnomad.base.names import Value

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/config.go, EncryptBytes.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -5,8 +5,6 @@ A setting overrides one value of a profile. Every cluster-wide field of `SwimCon
 `cluster.overrides` of a scenario. Names match Consul's `gossip_lan` block where both exist.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Mapping
 from types import MappingProxyType

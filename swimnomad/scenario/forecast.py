@@ -5,8 +5,6 @@ of three. Measured times replace them as results arrive. A single run on the mod
 them, because `Pace` measures its speed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Builds the `Run` of a scenario on any backend, for files, scripts, the lab and the tools."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractContextManager, asynccontextmanager

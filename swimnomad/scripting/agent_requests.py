@@ -3,8 +3,6 @@
 They can change the run, so they are recorded, and repeated whenever the run is replayed.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections import defaultdict
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Arguments become YAML nodes for the loader of scenario files, so scripts and fil
 and one validation. Only the errors are reworded, to use the Python names.
 """
 
-from __future__ import annotations
-
 import json
 import keyword
 import re

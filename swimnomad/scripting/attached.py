@@ -4,8 +4,6 @@ A file's steps show whether it needs the Nomad clients. A script's steps are not
 attaches, so the clients take part wherever that does not restrict what it can do to the servers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from msgspec.structs import replace

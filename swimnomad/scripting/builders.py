@@ -1,7 +1,5 @@
 """The objects `steps` and `checks`, whose methods build arguments for a `Cluster`."""
 
-from __future__ import annotations
-
 from swimnomad.scripting.arguments import StepSpec
 from swimnomad.scripting.generated.checks import CheckBuilder
 from swimnomad.scripting.generated.steps import StepMethods

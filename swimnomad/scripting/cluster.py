@@ -3,8 +3,6 @@
 `opening.py` chooses its driver, and a `Session` executes the calls that advance the run.
 """
 
-from __future__ import annotations
-
 import html
 import operator
 import os

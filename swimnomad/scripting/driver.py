@@ -1,7 +1,5 @@
 """The part of a script's cluster that differs between simulated nodes and real agents."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager, nullcontext

@@ -1,7 +1,5 @@
 """The lines of a record as flat rows with node names, for tables and assertions."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Literal, TypedDict

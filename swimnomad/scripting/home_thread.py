@@ -4,8 +4,6 @@ The nodes of an `app` are greenlets, which cannot move to another thread. During
 `await asyncio.to_thread(sim.run, …)` their own thread is idle, and can do the work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - passes on httpx's options
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta

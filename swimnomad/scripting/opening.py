@@ -1,7 +1,5 @@
 """From the arguments of `Cluster` to the driver that runs it."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lets a script act as a client of the simulated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import cast
 

@@ -1,7 +1,5 @@
 """A run that a script advances call by call, and its record, on any backend."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

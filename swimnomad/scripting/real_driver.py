@@ -1,7 +1,5 @@
 """Runs a script's cluster in real time, through the process of `worker.py`."""
 
-from __future__ import annotations
-
 import logging
 import pickle
 import threading

@@ -1,7 +1,5 @@
 """What a Python script has done to a cluster so far, in the form of a scenario."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace

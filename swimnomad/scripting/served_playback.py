@@ -1,7 +1,5 @@
 """The calls of a script on simulated nodes with real ports. They run in `worker.py`."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ It is parsed and validated as part of a scenario, executed by a `Driver`, and re
 `Script`. Whatever has failed in the meantime is then raised, once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 

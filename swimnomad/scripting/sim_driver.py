@@ -6,8 +6,6 @@ not run again: its recorded effects are replayed, and its processes then continu
 cluster.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable, Iterator

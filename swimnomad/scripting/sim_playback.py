@@ -1,7 +1,5 @@
 """The calls of a script that work differently on simulated nodes."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import RunEvent

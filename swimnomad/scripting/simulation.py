@@ -1,7 +1,5 @@
 """`Simulation`: a `Cluster` that is always simulated, and starts empty."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Unpack

@@ -1,7 +1,5 @@
 """`swimnomad.sweep`: the command of that name as a function."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """`swimnomad.tune`: the command of that name as a function."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Validates each call of a script as the next part of a scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from copy import copy

@@ -4,8 +4,6 @@ A thread would not do. This process observes the agents even while the script ho
 the sandbox of `hosts`, and still cleans up if the script is killed.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import signal

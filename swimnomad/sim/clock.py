@@ -4,8 +4,6 @@ The clock can run fast or slow, jump forward or stall. Like the monotonic clock 
 use for timeouts, it never goes backwards: a negative jump stalls it for that many seconds instead.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from swimnomad.errors import UsageError

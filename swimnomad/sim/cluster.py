@@ -1,7 +1,5 @@
 """A simulated cluster, whose nodes boot individually and then join."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Garbage collector tuning for simulations."""
 
-from __future__ import annotations
-
 import gc
 import threading
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ boot and receive the roster (`Converge`) at the same instant. They share names, 
 and upper-layer records; each node has its own copy of the mutable state.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager

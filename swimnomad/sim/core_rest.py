@@ -1,7 +1,5 @@
 """Answers the questions of `gossip_rest.py` from the cores and the timers of a world's hosts."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping

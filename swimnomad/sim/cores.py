@@ -1,7 +1,5 @@
 """Helpers that find a layer inside a core. Stub cores in tests have no gossip layer."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from swimnomad.errors import UsageError

@@ -11,8 +11,6 @@ time, and declares members dead whose acks it has not read yet.
 Costs were measured on a Serf agent in a 100-node pool; see `docs/explanation/starved-members.md`.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 

@@ -1,7 +1,5 @@
 """Compares the states of Serf nodes, to find what a push/pull between them would change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Literal
 

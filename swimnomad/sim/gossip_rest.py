@@ -4,8 +4,6 @@ In a pool at rest, every probe succeeds, no push/pull merges anything new, and n
 reaches a running node.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator

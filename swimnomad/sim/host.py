@@ -7,8 +7,6 @@ agent reads its sockets first. A process can also be starved of CPU, and the hos
 deviate from simulated time.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Hashable, Iterable

@@ -14,8 +14,6 @@ On a lossy network, a jump omits the rare suspicions and elections that loss wou
 Their expected number in the whole run stays below `MISSED_MAX`.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence

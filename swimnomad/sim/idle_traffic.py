@@ -1,7 +1,5 @@
 """Computes what idle nodes send, from their timers and the sizes of their messages."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -57,8 +57,6 @@ The checks use no randomness and send no input. They do not wrap or replace a co
 calls an `Inspector` after a step, so all other code sees the same objects with and without them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple

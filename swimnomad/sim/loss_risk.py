@@ -4,8 +4,6 @@ The estimates err on the high side: every link counts as the worst one, and ever
 longest delay.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Limits of the model, kept separate so that scenarios can be validated without numpy."""
 
-from __future__ import annotations
-
 import os
 from importlib.util import find_spec
 from pathlib import Path

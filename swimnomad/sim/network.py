@@ -4,8 +4,6 @@ A datagram passes through the sender's fault table, the link and, on arrival, th
 table. TCP connections are in `streams.py`, which gets its segment delays from this module.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol

@@ -5,8 +5,6 @@ query for allocations is never sent. Clients are not part of the journal; the wr
 are.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

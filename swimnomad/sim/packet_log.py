@@ -4,8 +4,6 @@ Logging must be cheap, because there are many packets and few are ever looked up
 is recorded when a packet is sent; the network corrects it later if necessary.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from itertools import islice
 from operator import itemgetter

@@ -4,8 +4,6 @@ A node has a *link* to another if it lists that node at its current address, and
 label. A member that has left does not count, since Serf does not reconnect to it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple

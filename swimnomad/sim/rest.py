@@ -7,8 +7,6 @@ Rest must be permanent: a part that has reported it does so at any later time, u
 another part disturbs it. So routine work is no unrest, even while it is in progress.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum, auto

@@ -3,8 +3,6 @@
 `_schedule.c` is an optional C implementation of `Timers` and `Schedule`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from heapq import heappop, heappush
 from typing import Any, Final, NamedTuple

@@ -4,8 +4,6 @@ Real causes are CPU contention, garbage collection and slow disks. Unlike a paus
 responding, with delays that its peers cannot distinguish from a bad network.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable

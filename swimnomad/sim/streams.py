@@ -9,8 +9,6 @@ only the core's own deadline, or the kernel's timeout of several minutes, ends t
 process is not silent, because its kernel ends all open connections.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from enum import Enum

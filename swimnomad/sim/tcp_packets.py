@@ -12,8 +12,6 @@ packet in turn, and skips its ticks meanwhile.
 Source: grafana/dskit, kv/memberlist/tcp_transport.go, WriteTo and writeTo.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """Traffic counters for simulated hosts and links."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

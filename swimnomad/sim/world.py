@@ -1,7 +1,5 @@
 """A simulated world: virtual time, a network and hosts; the same seed gives the same run."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address

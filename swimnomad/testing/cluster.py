@@ -1,7 +1,5 @@
 """A cluster of real agents that share one trio event loop."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@ This marker keeps pytest from warning if the module was imported before pytest s
 PYTEST_DONT_REWRITE
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A cluster of simulated nodes with real HTTP ports, for `on="sim"`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """A blocking wrapper for synchronous tests, with the cluster's trio loop in a thread."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress

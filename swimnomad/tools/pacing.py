@@ -3,8 +3,6 @@
 If the machine is too slow, simulated time falls behind for all nodes alike, so no node flaps.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Parsing HCL 1 and JSON into trees with line numbers."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """A copy-on-write overlay on a shared mapping."""
 
-from __future__ import annotations
-
 from copy import copy
 from types import MappingProxyType
 

@@ -1,7 +1,5 @@
 """Masking of secrets in log lines and configuration text."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

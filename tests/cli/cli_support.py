@@ -1,7 +1,5 @@
 """Helpers for CLI tests: an in-process command runner and fake agents with canned responses."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

@@ -1,7 +1,5 @@
 """`diagnose`, `cluster status` and `record` on HTTP addresses."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """`swimnomad agent`: how flags map to the configuration, and usage errors."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

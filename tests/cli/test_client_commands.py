@@ -1,7 +1,5 @@
 """Commands that contact an agent, tested against recorded responses of real Nomad agents."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import os

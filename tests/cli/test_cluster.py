@@ -1,7 +1,5 @@
 """`swimnomad cluster` without real agents; see also test_cluster_processes.py."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`swimnomad cluster` with real agents; each test stops the processes it starts."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

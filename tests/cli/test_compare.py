@@ -1,7 +1,5 @@
 """`swimnomad compare`: backend selection, output and exit status."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """End-to-end tests with real processes on loopback. Every wait has a timeout."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """`swimnomad faults`: behaviour against a live agent, and usage errors."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

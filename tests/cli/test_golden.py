@@ -1,7 +1,5 @@
 """Help pages, errors and the command reference match their committed copies."""
 
-from __future__ import annotations
-
 import runpy
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The event, query and keyring commands, tested against a fake agent."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands that contact an agent over HTTPS."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from pathlib import Path

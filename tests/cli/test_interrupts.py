@@ -1,7 +1,5 @@
 """Signal handling for commands that must stop child processes before they exit."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

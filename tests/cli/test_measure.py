@@ -1,7 +1,5 @@
 """`swimnomad measure`, which writes a network description for use in scenarios."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

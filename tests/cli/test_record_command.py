@@ -1,7 +1,5 @@
 """`swimnomad record`: its output, and errors for unreachable agents."""
 
-from __future__ import annotations
-
 import base64
 import json
 import signal

@@ -1,7 +1,5 @@
 """The node, Raft, autopilot and ACL commands, tested against recorded Nomad responses."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`swimnomad replay` with matching, diverging and invalid journals."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from compression import zstd

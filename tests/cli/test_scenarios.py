@@ -1,7 +1,5 @@
 """Listing, showing, copying, running and completing the built-in scenarios."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """`swimnomad operator snapshot`, tested against a fake agent."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

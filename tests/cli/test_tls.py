@@ -1,7 +1,5 @@
 """`swimnomad tls`: file names, contents and modes, and no partial output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

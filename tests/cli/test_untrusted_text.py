@@ -1,7 +1,5 @@
 """Control characters in untrusted names, tags and payloads are escaped for the terminal."""
 
-from __future__ import annotations
-
 import base64
 import json
 import logging

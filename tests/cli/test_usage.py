@@ -1,7 +1,5 @@
 """Help output, usage errors and startup time."""
 
-from __future__ import annotations
-
 import resource
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 `python -m tests.cli.transcripts` saves them in `golden/`.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import shlex

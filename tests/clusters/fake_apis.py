@@ -1,7 +1,5 @@
 """HTTP APIs on loopback addresses that share one port, with replies in Consul's format."""
 
-from __future__ import annotations
-
 import json
 import threading
 from contextlib import ExitStack, contextmanager

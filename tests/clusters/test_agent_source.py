@@ -1,7 +1,5 @@
 """Recording from swimnomad agents."""
 
-from __future__ import annotations
-
 import time
 
 import httpx

@@ -1,7 +1,5 @@
 """Recording running agents, with scripted agents in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Error messages for missing container prerequisites, tested with a fake `docker` program."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Events parsed from the logs of real Serf agents and Nomad servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.clusters.observing.discovery import longest_suspicion

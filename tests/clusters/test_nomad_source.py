@@ -1,7 +1,5 @@
 """Recording from a Nomad server's log stream and API."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """Observer events derived from real agents' reports."""
 
-from __future__ import annotations
-
 from swimnomad.clusters.observing.observer import ClusterObserver, Leaders, TrafficCounter
 from swimnomad.clusters.observing.source import AgentEvent, NodeNames
 from swimnomad.protocol.cluster_events import LeadershipChanged, ViewChanged, fan_out, ignore

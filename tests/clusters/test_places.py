@@ -1,7 +1,5 @@
 """The commands on a new read-only place, and the faults and their ledger on a controlled one."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 

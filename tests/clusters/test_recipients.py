@@ -1,7 +1,5 @@
 """Who gets a token from `record` and `--attach`. For `diagnose`, see `test_state_access.py`."""
 
-from __future__ import annotations
-
 import signal
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Waiting for agents that have just started."""
 
-from __future__ import annotations
-
 import pytest
 import trio.testing
 

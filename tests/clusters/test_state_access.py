@@ -1,7 +1,5 @@
 """What is sent where while the state of a cluster is read."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

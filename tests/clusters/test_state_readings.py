@@ -1,7 +1,5 @@
 """The fields that a reading fills from each product's replies."""
 
-from __future__ import annotations
-
 import time
 
 import msgspec

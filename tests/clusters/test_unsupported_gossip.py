@@ -1,7 +1,5 @@
 """`--attach` says why it cannot read a member list that is compressed with Snappy."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """Removal of the ACL tokens that an attached run has written."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import httpx

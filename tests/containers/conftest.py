@@ -1,7 +1,5 @@
 """Fixtures for the tests that are marked `needs("engine")`."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.clusters.docker.engine import ContainerEngine

@@ -1,7 +1,5 @@
 """A `docker-compose.yml` cluster for tests against real containers."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

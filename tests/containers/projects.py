@@ -1,7 +1,5 @@
 """Compose projects for `--attach`, with images that are made from the local binaries."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

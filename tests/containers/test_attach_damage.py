@@ -1,7 +1,5 @@
 """Commands fail, and say why, if they cannot leave a project as it was."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.containers.containers_support import docker

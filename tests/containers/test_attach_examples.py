@@ -1,7 +1,5 @@
 """`drill` on the programs in `examples/`."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The lab on a Compose project that another run uses too."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad import Cluster

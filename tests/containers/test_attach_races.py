@@ -1,7 +1,5 @@
 """Containers that stop, restart or disappear between two of a command's calls to Docker."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Runs leave a project with a sidecar, a restart policy, two datacenters and ACLs as it was."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

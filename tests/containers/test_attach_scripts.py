@@ -1,7 +1,5 @@
 """One Python script, and one file, on the shipped Compose cluster and on real Consul."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.containers.containers_support import ROOT

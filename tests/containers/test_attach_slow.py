@@ -1,7 +1,5 @@
 """Tests of `--attach` that mostly wait, in a file of their own so that they run in parallel."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

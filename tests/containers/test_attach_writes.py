@@ -1,7 +1,5 @@
 """Writes that arrive after an attached run has removed its data."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 import trio

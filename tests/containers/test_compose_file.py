@@ -1,7 +1,5 @@
 """Startup, inspection, failures and shutdown of the `docker-compose.yml` cluster."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`swimnomad run --on compose`, on a real engine."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The part of `test_real_kubernetes.py` that runs inside `scripts/with_kubernetes.sh`."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

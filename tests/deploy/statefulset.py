@@ -8,8 +8,6 @@ Run as root to print the measurements: `python -m tests.deploy.statefulset DIREC
 Pod logs are kept in DIRECTORY.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Static checks of the Compose files; tests/containers runs them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

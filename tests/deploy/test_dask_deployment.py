@@ -1,7 +1,5 @@
 """The Kubernetes and Compose deployments of a Dask cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The Kubernetes manifests match the API schemas and are consistent with each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The Nomad job file matches HashiCorp's types and is internally consistent."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The servers of `servers.yaml` survive the replacement of their pods."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures for third-party programs."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

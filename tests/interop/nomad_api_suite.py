@@ -1,7 +1,5 @@
 """Downloads, builds and runs the tests of Nomad's Go package `api`, with our agent as `nomad`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@ Each has its own loopback address and uses the standard ports. Real agents are c
 the `serf` command. Tests poll for conditions with a deadline.
 """
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A region for testing third-party tools: two agents, each both server and client."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any

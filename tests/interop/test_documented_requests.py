@@ -3,8 +3,6 @@
 Only the scheme, host, addresses and node names differ.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

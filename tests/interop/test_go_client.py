@@ -1,7 +1,5 @@
 """HashiCorp's Go client library against live agents."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

@@ -5,8 +5,6 @@ binary is used only as a client. `operator debug` is excluded because it also co
 Consul and Vault.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

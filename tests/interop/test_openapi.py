@@ -1,7 +1,5 @@
 """The OpenAPI description against live responses, checked with third-party tools."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

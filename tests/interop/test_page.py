@@ -1,7 +1,5 @@
 """The web UI in a real browser: cluster changes appear without a reload."""
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The web UI in a real browser: member pages, leaderless agents and faults."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """python-nomad against live agents: every call that our agents support."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Every python-nomad call gets Nomad's response or the error that jobs are unsupported."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import socket

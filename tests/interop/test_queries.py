@@ -1,7 +1,5 @@
 """Queries and key changes between real Serf agents and our nodes, in both directions."""
 
-from __future__ import annotations
-
 import base64
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The measurement of a real agent's message processing time."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.reading import ping, real_agent, suspicion

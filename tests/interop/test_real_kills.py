@@ -1,7 +1,5 @@
 """Kill real agents in network namespaces, and clean up afterwards."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -5,8 +5,6 @@ to one of our nodes, and all members are checked. The scenario runs unencrypted,
 encrypted, and with the older protocol version that Nomad servers use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """In a real browser, a report shows the numbers of its run's JSON."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

@@ -1,7 +1,5 @@
 """The HTML report of a run, in a real browser."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The real `serf` commands against our agents."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """Nodes replayed from their journals, and the journal's schema."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

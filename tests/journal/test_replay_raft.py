@@ -1,7 +1,5 @@
 """Raft cores replayed from the journal of a simulated region."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

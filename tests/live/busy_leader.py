@@ -7,8 +7,6 @@ size of each response. Exits with status 1 if the Raft term changed, a server wa
 request failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import re

@@ -1,7 +1,5 @@
 """Fixtures that save CPU time and idle waiting in tests of agents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 

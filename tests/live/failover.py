@@ -9,8 +9,6 @@ Tokens are written and read over HTTP throughout, and the history is checked at 
 of each step; exits with status 1 if a check failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import statistics

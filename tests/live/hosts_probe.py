@@ -3,8 +3,6 @@
 `measure` starts it and returns the results.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Init process of a sandbox that reports readiness and waits to be stopped."""
 
-from __future__ import annotations
-
 import threading
 
 from swimnomad.live.hosts.isolation import end_with_the_command

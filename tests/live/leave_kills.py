@@ -14,8 +14,6 @@ while it rejoins. The script checks that:
 Prints the count of each outcome; exits with status 1 if a check failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

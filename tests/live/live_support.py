@@ -1,7 +1,5 @@
 """Fake cores and unique addresses for testing the live driver without a protocol."""
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import AsyncIterator, Callable, Sequence

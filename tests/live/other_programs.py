@@ -1,7 +1,5 @@
 """Fakes of other server implementations: their RPC, and the gossip of a real Nomad server."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -11,8 +11,6 @@ plus at most the one in progress. The next child continues from there.
 `region_power_cut` does the same to the servers of a region, and includes restores.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

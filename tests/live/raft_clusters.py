@@ -1,7 +1,5 @@
 """Servers that run Raft in one process: in memory under virtual time, or on disk and sockets."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A store with blocking writes, and a transport that records messages."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from typing import Any

@@ -6,8 +6,6 @@ are renamed and read repeatedly by all clients. Each one's name must behave as a
 linearizable register.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -12,8 +12,6 @@ acknowledged writes, in order, with or without the one write or restore whose ou
 indeterminate. So no acknowledged write is lost, duplicated or reordered.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

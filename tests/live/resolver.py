@@ -1,7 +1,5 @@
 """A fake DNS resolver, so that no query leaves the machine."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Agents of several regions in one loop, with and without TLS, and their logs."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -4,8 +4,6 @@ Every run uses its own addresses in 127.0.0.0/8 and always stops the processes t
 Events do not cross process boundaries, so conditions are polled until a deadline.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Fake Raft implementations whose writes commit or fail immediately."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

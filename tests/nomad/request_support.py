@@ -1,7 +1,5 @@
 """A region of servers with a fake Raft, for testing request handlers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Resolving tokens to permissions: servers use their state, clients query servers."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """ACL policy and token requests, with Nomad's error messages."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

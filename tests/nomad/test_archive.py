@@ -1,7 +1,5 @@
 """Snapshot archives: contents and validation."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """Policies and global tokens are written in the authoritative region, from any server."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Requests to a restarted server that has not yet applied earlier writes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

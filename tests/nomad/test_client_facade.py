@@ -1,7 +1,5 @@
 """Which requests a client agent handles locally and which it forwards to servers."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

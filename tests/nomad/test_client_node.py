@@ -1,7 +1,5 @@
 """Timing of a client node's registration, heartbeats and polling."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

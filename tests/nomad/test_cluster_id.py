@@ -1,7 +1,5 @@
 """A server knows its cluster ID before a leader contacts it."""
 
-from __future__ import annotations
-
 import random
 
 from swimnomad.nomad.state.cluster_id import cluster_id_of

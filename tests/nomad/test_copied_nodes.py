@@ -1,7 +1,5 @@
 """Client nodes with duplicate IDs are logged, with rate limiting."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

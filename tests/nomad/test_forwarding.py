@@ -1,7 +1,5 @@
 """Request forwarding: to the leader, to another region or to a specific agent."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

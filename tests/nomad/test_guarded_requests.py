@@ -1,7 +1,5 @@
 """Token checks that a server applies to requests from any transport."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.api.agents import AgentHost, AgentMonitor

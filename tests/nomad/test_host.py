@@ -1,7 +1,5 @@
 """Formatting of host information."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Host statistics: usage computed from two samples, and sampling times."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.nomad.api.agents import CpuStats, DiskStats, MemoryStats

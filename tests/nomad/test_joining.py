@@ -1,7 +1,5 @@
 """Parsing and resolving join addresses, and reporting the results."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from hypothesis import given, settings

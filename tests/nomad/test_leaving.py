@@ -1,7 +1,5 @@
 """The order of a server's leave steps, and how long it waits for removal from Raft."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The state machine: applying entries and restoring snapshots atomically."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import OperationError

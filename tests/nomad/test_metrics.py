@@ -1,7 +1,5 @@
 """Collection and display of metrics."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.api.acl import ACLUpsertTokens

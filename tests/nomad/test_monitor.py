@@ -1,7 +1,5 @@
 """Framing of log lines for the monitor stream."""
 
-from __future__ import annotations
-
 import base64
 import json
 

@@ -1,7 +1,5 @@
 """The node record that a client registers."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.base.names import Address

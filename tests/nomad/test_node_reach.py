@@ -1,7 +1,5 @@
 """Routing requests to a client node, directly or via the server it is connected to."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.api.agents import (

@@ -1,7 +1,5 @@
 """Node requests on servers: registration, heartbeats, lists and blocking queries."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial

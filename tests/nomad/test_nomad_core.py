@@ -1,7 +1,5 @@
 """A server's full protocol stack: gossip and the server tables built on it."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.base.names import Address

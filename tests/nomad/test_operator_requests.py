@@ -1,7 +1,5 @@
 """Operator requests for Raft and autopilot."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.base.names import Address

@@ -1,7 +1,5 @@
 """Recognizing Nomad servers among members, and the server tables."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -1,7 +1,5 @@
 """Binary and text profiles, checked with `go tool pprof` if it is installed."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

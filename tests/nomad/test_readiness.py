@@ -1,7 +1,5 @@
 """`/v1/agent/health?voter`, the readiness probe for rolling updates."""
 
-from __future__ import annotations
-
 import httpx
 import msgspec
 import pytest

@@ -1,7 +1,5 @@
 """The order in which a client tries its servers."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Snapshot save and restore requests, and their permissions."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

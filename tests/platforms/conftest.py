@@ -9,8 +9,6 @@ but not for that platform. `disguise/sitecustomize.py` hides them, and adds thes
   be replaced or deleted; directories cannot be opened.
 """
 
-from __future__ import annotations
-
 import ast
 import importlib.util
 import json

@@ -1,7 +1,5 @@
 """Real agents on macOS, and errors for unsupported platform features; see `conftest.py`."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Building the optional C modules on other platforms."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 import sysconfig

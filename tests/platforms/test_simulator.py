@@ -1,7 +1,5 @@
 """The simulator and its tools on emulated macOS and Windows; see `conftest.py`."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

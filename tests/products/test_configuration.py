@@ -1,7 +1,5 @@
 """Parsing gossip settings from operators' configuration files."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

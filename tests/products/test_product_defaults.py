@@ -1,7 +1,5 @@
 """Mimir, Weaviate, MetalLB and Helm chart defaults match the upstream sources."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Scenarios that specify a product or a product configuration file."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

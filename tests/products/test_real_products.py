@@ -3,8 +3,6 @@
 Each program runs in its own network and PID namespaces, with loopback only.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Rendering settings in each product's syntax."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import UsageError

@@ -1,7 +1,5 @@
 """dskit's transport: every packet needs a TCP connection, and there is no fallback ping."""
 
-from __future__ import annotations
-
 import random
 
 import numpy as np

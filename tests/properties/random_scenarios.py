@@ -5,8 +5,6 @@ after the last step. Examples are documents in the public format, so a failing o
 given to `swimnomad run`.
 """
 
-from __future__ import annotations
-
 import math
 
 from hypothesis import strategies as st

@@ -4,8 +4,6 @@ Each has a dotted path, such as `step.kill.for`. That of a choice ends in its va
 `cluster.start=ready`.
 """
 
-from __future__ import annotations
-
 from swimnomad.scenario.files.schema import scenario_schema
 
 SCHEMA = scenario_schema()

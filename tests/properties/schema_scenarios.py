@@ -5,8 +5,6 @@ searches for a small valid file that contains the focus, so that keys with rare 
 too. The file then grows one key, step or check at a time, and keeps each that is valid.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -4,8 +4,6 @@ A value matches the schema, but the loader may still refuse it: the schema does 
 exist, or which settings a product has.
 """
 
-from __future__ import annotations
-
 import math
 
 from tests.properties.schema_keys import declared, forms, resolve, subkeys

@@ -6,8 +6,6 @@ immediately, because a suspicion of a dead member is ignored until its newer inc
 Gossip and push/pull repeat claims, and one repetition in any order removes the difference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@
 which runs hundreds with up to 30 nodes. `make fuzz` runs fewer of those per round.
 """
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -3,8 +3,6 @@
 `run` simulates the cluster. `cluster up` stops before it starts a process or opens a port.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

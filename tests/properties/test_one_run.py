@@ -1,7 +1,5 @@
 """A scenario with background steps has the same events from a file, a script and the lab."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -3,8 +3,6 @@
 None of these bugs shows in a small cluster without faults.
 """
 
-from __future__ import annotations
-
 import pytest
 import yaml
 from hypothesis import Phase, given, seed, settings

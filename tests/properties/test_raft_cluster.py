@@ -1,7 +1,5 @@
 """A small Raft cluster stays safe under any faults, and converges once they end."""
 
-from __future__ import annotations
-
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule

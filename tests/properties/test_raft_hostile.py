@@ -1,7 +1,5 @@
 """Arbitrary messages never cause an exception, and rejected requests change no state."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given, settings

@@ -3,8 +3,6 @@
 Their buffers stay bounded, and results do not depend on chunk boundaries.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Round trips of RPC values and calls."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

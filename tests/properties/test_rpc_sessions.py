@@ -1,7 +1,5 @@
 """A yamux session delivers every byte exactly once and in order, for any order of calls."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from hypothesis import settings

@@ -1,7 +1,5 @@
 """Whatever one command writes for a random scenario, the next command reads."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import random

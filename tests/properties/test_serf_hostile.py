@@ -1,7 +1,5 @@
 """Arbitrary Serf messages never crash a node or exceed its limits."""
 
-from __future__ import annotations
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """A small pool under every mix of joins, leaves, kills, restarts and partitions."""
 
-from __future__ import annotations
-
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule

@@ -4,8 +4,6 @@ The invariants are those of `swimnomad explore`, but here Hypothesis selects and
 message faults (send, drop, delay, duplicate) and node faults.
 """
 
-from __future__ import annotations
-
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule

@@ -1,7 +1,5 @@
 """Arbitrary input never causes an exception, and is always counted in the metrics."""
 
-from __future__ import annotations
-
 import random
 from functools import cache
 

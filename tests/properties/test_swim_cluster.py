@@ -1,7 +1,5 @@
 """A small cluster stays safe under crashes, partitions, loss and delay, and then converges."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import settings

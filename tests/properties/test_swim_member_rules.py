@@ -1,7 +1,5 @@
 """Invariants of the member table under any order of claims."""
 
-from __future__ import annotations
-
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule

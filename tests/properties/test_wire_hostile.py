@@ -1,7 +1,5 @@
 """For any input, a decoder either returns a value or raises `MalformedMessage`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Round trips of all gossip wire formats."""
 
-from __future__ import annotations
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 

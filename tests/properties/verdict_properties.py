@@ -4,8 +4,6 @@ Each takes the run of a random scenario, runs a variant of it with the same seed
 `Finding` for each check that contradicts the property.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import math

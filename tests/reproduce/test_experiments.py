@@ -1,7 +1,5 @@
 """Small versions of every experiment, to check that each measures the intended mechanism."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.effort import Effort

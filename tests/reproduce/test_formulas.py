@@ -1,7 +1,5 @@
 """The reference formulas reproduce the published figures."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.effort import Effort

@@ -1,7 +1,5 @@
 """Tolerance bands, stored results and the generated page."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Compare the model with the exact simulator on a small subset of trials."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.measurements import write_section

@@ -1,7 +1,5 @@
 """A short statistical comparison with and without `skip-idle`."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.skip_idle import MEASURES, SCENARIOS, p_value, run_seeds

@@ -1,7 +1,5 @@
 """Members that block on sends and receives, and synchronized probe rounds."""
 
-from __future__ import annotations
-
 from reproduce.pool import Pool, settings_of
 from reproduce.stalling import GoOn, Stall
 from swimnomad.protocol.swim.events import HealthChanged, NodeLeft, NodeSuspected, PingCompleted

@@ -1,7 +1,5 @@
 """CPU starvation experiment: classification of failure events, and simulated runs."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.starved import simulate, table

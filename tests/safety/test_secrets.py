@@ -1,7 +1,5 @@
 """Secrets in logs and configuration files stay out of the terminal, pages and JSON."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

@@ -3,8 +3,6 @@
 `measure` runs this module as the first process in isolated namespaces and returns its result.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """A `within` check sees the state after its step, and is never satisfied by the state before."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.files.loader import load_text

@@ -1,7 +1,5 @@
 """Checks that refer to the targets of a step."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Failed check messages: the offending nodes, and whether the run ended too soon."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

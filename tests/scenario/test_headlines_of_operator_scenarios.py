@@ -1,7 +1,5 @@
 """Operators' scenarios: each result opens with the answer to the operator's question."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Nomad's client nodes in scenarios: who is marked down, when, and what decides that."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

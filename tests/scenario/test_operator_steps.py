@@ -1,7 +1,5 @@
 """Rolling steps, faults with `for` and `every`, zones, and per-transport packet loss."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

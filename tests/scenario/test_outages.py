@@ -1,7 +1,5 @@
 """Disk faults, versions and held requests, against what real Consul and Nomad were seen to do."""
 
-from __future__ import annotations
-
 import statistics
 
 import pytest

@@ -1,7 +1,5 @@
 """Progress reports of a run, in virtual time."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 

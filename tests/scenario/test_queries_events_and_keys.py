@@ -1,7 +1,5 @@
 """Queries, events and key changes as steps, on the simulator and on live agents."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Background steps and concurrent coroutines in virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

@@ -1,7 +1,5 @@
 """Background faults and cluster options on the simulator."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

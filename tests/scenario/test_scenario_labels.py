@@ -1,7 +1,5 @@
 """Gossip labels isolate clusters on a shared network, both simulated and live."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

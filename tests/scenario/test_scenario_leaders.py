@@ -1,7 +1,5 @@
 """Raft leaders in scenarios: targets, checks and disk faults."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

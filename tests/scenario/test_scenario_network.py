@@ -1,7 +1,5 @@
 """The `network:` section, burst loss, CPU starvation and clock skew."""
 
-from __future__ import annotations
-
 import json
 import math
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Network stalls: affected nodes, timing, packet handling and false positives."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`skip-idle`: what is skipped, what is not, and that skipping does not change the outcome."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

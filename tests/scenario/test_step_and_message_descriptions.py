@@ -1,7 +1,5 @@
 """Short descriptions of steps and messages for the report."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.faults import Latency

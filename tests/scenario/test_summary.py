@@ -1,7 +1,5 @@
 """Result summaries and their terminal output."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

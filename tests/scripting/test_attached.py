@@ -1,7 +1,5 @@
 """Which Nomad clients of an attached cluster a script can use."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """`swimnomad.Cluster`: one script on simulated nodes and on real agents."""
 
-from __future__ import annotations
-
 import pickle
 import re
 import signal

@@ -1,7 +1,5 @@
 """Exports of `swimnomad`, their types, generated files and example scripts."""
 
-from __future__ import annotations
-
 import ast
 import re
 import runpy
@@ -24,7 +22,7 @@ def python(*words, cwd=ROOT):
 
 
 def test_importing_the_package_is_lazy():
-    before = "import __future__, importlib, sys, types, warnings; old = set(sys.modules)"
+    before = "import importlib, sys, types, warnings; old = set(sys.modules)"
     code = f"{before}; import swimnomad; print(*set(sys.modules) - old)"
     loaded = set(python("-c", code).stdout.split())
     assert "swimnomad" in loaded

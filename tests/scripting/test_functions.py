@@ -1,7 +1,5 @@
 """`sweep`, `tune` and `diagnose` as functions."""
 
-from __future__ import annotations
-
 import pytest
 
 import swimnomad

@@ -1,7 +1,5 @@
 """Checks that a script adds late get the results of a file, without a second simulation."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """A simulation's notebook output, in a real browser."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

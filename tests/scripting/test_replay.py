@@ -1,7 +1,5 @@
 """Random scripts produce the same events as their saved scenario files."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 

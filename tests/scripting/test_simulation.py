@@ -1,7 +1,5 @@
 """`swimnomad.Simulation`: scripts behave like scenario files."""
 
-from __future__ import annotations
-
 import html
 import inspect
 import pickle

@@ -1,7 +1,5 @@
 """A script's calls are validated against its earlier steps, without validating those again."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad import Simulation, checks

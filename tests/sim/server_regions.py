@@ -1,7 +1,5 @@
 """A simulated Raft region with invariant checks, and helpers to write to it and wait for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

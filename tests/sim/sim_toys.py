@@ -1,7 +1,5 @@
 """Toy cores for simulator tests: a scripted one and a minimal gossiper."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

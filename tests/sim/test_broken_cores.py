@@ -3,8 +3,6 @@
 `test_invariants.py` instead injects invalid state into correct cores.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """CPU limits: a process runs at full speed until its quota is used, then is throttled."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.faults import Latency

@@ -1,7 +1,5 @@
 """Skipping idle time leaves each node in the same state as simulating it."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, HeartbeatTick

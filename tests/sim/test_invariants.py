@@ -1,7 +1,5 @@
 """Invariants detect violations, pass on healthy runs and do not affect the simulation."""
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable

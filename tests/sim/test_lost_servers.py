@@ -1,7 +1,5 @@
 """A server that has lost its data is a new server, and no server erases a write that it holds."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

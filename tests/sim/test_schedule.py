@@ -1,7 +1,5 @@
 """Event ordering in the Python and C schedulers."""
 
-from __future__ import annotations
-
 import gc
 import random
 import weakref

@@ -1,7 +1,5 @@
 """Per-host clocks and their effect on timers."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

@@ -1,7 +1,5 @@
 """Clusters that start converged, and skipping of empty gossip ticks."""
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

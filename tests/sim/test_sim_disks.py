@@ -1,7 +1,5 @@
 """Durability of simulated disks, and the effect of disk faults on servers."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Link burst loss, bandwidth, MTU and traces, per direction, node pair and transport."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

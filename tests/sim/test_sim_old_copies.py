@@ -1,7 +1,5 @@
 """No write is lost when a server restarts with a stale or empty disk."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.faults import LinkFault

@@ -1,7 +1,5 @@
 """Raft peers with forged servers, cloned disks and changed addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender

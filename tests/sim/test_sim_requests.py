@@ -1,7 +1,5 @@
 """Requests between simulated servers have the same outcomes under faults as live ones."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

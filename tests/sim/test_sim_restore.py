@@ -1,7 +1,5 @@
 """Saving and restoring the replicated state of a simulated region."""
 
-from __future__ import annotations
-
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.sim.servers.server import SimServer

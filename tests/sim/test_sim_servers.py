@@ -1,7 +1,5 @@
 """Raft servers on simulated hosts: elections, replication and host faults."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

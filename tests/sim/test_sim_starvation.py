@@ -1,7 +1,5 @@
 """CPU starvation: inputs are processed late, in order, from a bounded buffer."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.faults import Latency

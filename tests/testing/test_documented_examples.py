@@ -1,7 +1,5 @@
 """The examples of the fixture in docs/how-to, run as a user would run them."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The local cluster for use in users' own tests."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

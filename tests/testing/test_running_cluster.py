@@ -1,7 +1,5 @@
 """The synchronous test cluster and its pytest fixture."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tokens from the recorded ACL-enabled agents."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

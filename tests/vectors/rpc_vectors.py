@@ -4,8 +4,6 @@ Decoded objects round-trip through `pack_any`: raw values stay bytes, and intege
 signedness.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Any, NamedTuple
 

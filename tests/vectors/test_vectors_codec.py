@@ -1,7 +1,5 @@
 """Codec vectors: LZW, MessagePack, compound messages and encryption."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import struct

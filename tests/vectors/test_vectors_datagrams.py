@@ -1,7 +1,5 @@
 """Every recorded datagram decodes as its vector specifies and re-encodes byte for byte."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage

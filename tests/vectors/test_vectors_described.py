@@ -1,7 +1,5 @@
 """The trace's decoder knows every message that real Serf and Consul agents have sent."""
 
-from __future__ import annotations
-
 import base64
 import json
 import random

@@ -1,7 +1,5 @@
 """Serf's agent RPC, as recorded between the real CLI and agent."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

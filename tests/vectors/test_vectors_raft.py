@@ -1,7 +1,5 @@
 """Recorded Raft exchanges on port 4647 decode and re-encode byte for byte."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage

@@ -1,7 +1,5 @@
 """Recorded RPC traffic on port 4647 decodes and re-encodes byte for byte."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

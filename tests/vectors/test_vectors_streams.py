@@ -1,7 +1,5 @@
 """Recorded streams decode correctly in chunks of any size and re-encode identically."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.wire.frames import StreamCodec, StreamReader, StreamSettings

@@ -4,8 +4,6 @@ Where the recorded side was a real agent, we must write the same frames in the s
 keep-alive pings and the frames caused by the same application calls.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.live.rpc.yamux.frames import ACK, DATA, FIN, PING, SYN

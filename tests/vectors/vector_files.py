@@ -1,7 +1,5 @@
 """Loading of vector files, and conversion of their `decoded` parts to our types."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -4,8 +4,6 @@ The exit status is 1 if a broken cluster was called healthy, data was lost witho
 than 85% of the broken clusters were repaired, or a seed could not be run.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from concurrent.futures import ThreadPoolExecutor, as_completed

@@ -1,7 +1,5 @@
 """The mistakes, and the random sequence in which a seed makes them."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import time  # noqa: TID251 - real programs

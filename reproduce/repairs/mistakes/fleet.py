@@ -1,7 +1,5 @@
 """A cluster that records what happens to its machines, and tolerates servers that exit."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import subprocess

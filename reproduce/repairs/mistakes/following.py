@@ -1,7 +1,5 @@
 """The simulated operator, who chooses one repair and follows its steps."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Mapping, Sequence

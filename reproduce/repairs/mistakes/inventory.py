@@ -1,7 +1,5 @@
 """What an operator knows about the machines without asking the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Finds the acknowledged writes that a cluster has lost."""
 
-from __future__ import annotations
-
 import time  # noqa: TID251 - real programs
 
 import httpx

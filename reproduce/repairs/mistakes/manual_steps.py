@@ -1,7 +1,5 @@
 """Interprets the `manual` steps that the simulated operator can do."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

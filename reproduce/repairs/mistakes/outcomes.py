@@ -1,7 +1,5 @@
 """The result of one seed, and the summary of many."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from enum import StrEnum

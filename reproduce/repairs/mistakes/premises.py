@@ -1,7 +1,5 @@
 """Decides whether the premises of a repair are true."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from reproduce.repairs.mistakes.inventory import Inventory, host_or_name

@@ -1,7 +1,5 @@
 """Runs one seed: the mistakes, up to three rounds of diagnosis and repair, and the data check."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time  # noqa: TID251 - real programs

@@ -1,7 +1,5 @@
 """Decides whether a cluster is healthy, from the product's answers and from what was done to it."""
 
-from __future__ import annotations
-
 import time  # noqa: TID251 - real programs
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What the services share: JSON requests over TCP, durable state, and the client's pace."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 Bug: it acks an email on receipt, so a crash of the worker loses it. Fix: ack after the delivery.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 Bug: it replies before the commit, so a crash loses confirmed rows. Fix: wait for the commit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

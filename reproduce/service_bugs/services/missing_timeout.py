@@ -3,8 +3,6 @@
 Bug: the request has no timeout, so a reply that never arrives blocks the queue. Fix: a timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 Bug: it keeps using the connection after that has broken. Fix: reconnect after an error.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

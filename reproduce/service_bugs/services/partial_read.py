@@ -3,8 +3,6 @@
 Bug: it takes the result of one `read` for the whole body. Fix: `readexactly`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing, suppress
 

@@ -3,8 +3,6 @@
 Bug: a request that fails does not release its slot. Fix: release it after an error too.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

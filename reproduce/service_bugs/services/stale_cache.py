@@ -3,8 +3,6 @@
 Bug: if an invalidation is lost, the old price stays in the cache forever. Fix: a TTL.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 Bug: each continues alone if it cannot reach the other. Fix: a witness lets only one do so.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

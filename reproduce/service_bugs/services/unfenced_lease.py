@@ -3,8 +3,6 @@
 Bug: the storage accepts a write from a worker whose lease has expired. Fix: fencing tokens.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 Bug: the servers' wall clocks decide which write is the last. Fix: the order of arrival decides.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime
 

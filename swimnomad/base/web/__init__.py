@@ -4,8 +4,6 @@ Reports embed these files, and agents serve them under `/ui/`. They are plain Ja
 and a style sheet, with no build step and no charting library.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`swimnomad agent`: run one agent."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Mapping
 from functools import partial

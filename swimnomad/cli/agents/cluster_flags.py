@@ -1,7 +1,5 @@
 """Turns the file and the flags of `cluster up` into the specification of a cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

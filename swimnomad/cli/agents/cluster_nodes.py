@@ -1,7 +1,5 @@
 """The `swimnomad cluster` commands that inject and undo faults, and that show logs."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress

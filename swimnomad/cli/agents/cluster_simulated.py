@@ -1,7 +1,5 @@
 """The output that only a cluster of `cluster up --on sim` has."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
 

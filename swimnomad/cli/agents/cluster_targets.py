@@ -1,7 +1,5 @@
 """Resolves the NAME arguments of the `swimnomad cluster` commands."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Sequence
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """`swimnomad keygen`: generate a gossip encryption key."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ appear in `/v1/agent/self`, and have no other effect. The logging flags do take 
 offers those only as configuration keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

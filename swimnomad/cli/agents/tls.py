@@ -1,7 +1,5 @@
 """`swimnomad tls`: create a certificate authority and certificates for agents."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from datetime import UTC, datetime

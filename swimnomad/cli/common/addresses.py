@@ -1,7 +1,5 @@
 """Parsing of agent addresses given on the command line."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """`--attach` and the options that go with it."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

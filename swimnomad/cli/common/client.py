@@ -1,7 +1,5 @@
 """A blocking HTTP client for one agent. Its errors indicate whether a write may have succeeded."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

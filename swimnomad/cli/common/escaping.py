@@ -4,8 +4,6 @@ Text from a file, a log or a peer could otherwise control the terminal. `main` w
 streams, so commands print such text as it is. Colours need the console of `rich_console.py`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Conversion of errors to one-line messages and exit statuses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Hints for TLS errors on a connection to an agent."""
 
-from __future__ import annotations
-
 from swimnomad.live.tls.failures import NOT_TLS, describe_failure
 
 

@@ -1,7 +1,5 @@
 """Signal handling for commands that must stop their child processes before they exit."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager

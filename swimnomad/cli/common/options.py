@@ -1,7 +1,5 @@
 """Shared options: Nomad's single-dash spelling, --json, and the agent connection options."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Iterator

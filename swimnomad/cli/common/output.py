@@ -1,7 +1,5 @@
 """Tables and JSON on standard output."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -3,8 +3,6 @@
 The reader of a pipe, such as `head`, may have exited, or the stream may lead to a full disk.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -3,8 +3,6 @@
 A bar is drawn on standard error, and only if that is a terminal.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import stat

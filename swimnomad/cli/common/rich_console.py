@@ -1,7 +1,5 @@
 """The Rich console of all commands. It is a separate module because Rich is slow to import."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import IO
 

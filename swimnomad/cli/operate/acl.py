@@ -1,7 +1,5 @@
 """`swimnomad acl`: manage the ACL policies and tokens of a region."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

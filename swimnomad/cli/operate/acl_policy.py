@@ -1,7 +1,5 @@
 """`swimnomad acl policy`: manage ACL policies."""
 
-from __future__ import annotations
-
 from typing import IO, TYPE_CHECKING
 from urllib.parse import quote
 

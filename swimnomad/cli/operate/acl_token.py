@@ -1,7 +1,5 @@
 """`swimnomad acl token`: manage ACL tokens."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """`swimnomad event`: send a user event to all members."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

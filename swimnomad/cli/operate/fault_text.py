@@ -1,7 +1,5 @@
 """Human-readable descriptions of link faults, with the units of scenario files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.faults import Burst, Latency, LinkFault

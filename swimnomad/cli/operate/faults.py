@@ -1,7 +1,5 @@
 """`swimnomad faults`: list, set and clear the link faults of a live agent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import IO, TYPE_CHECKING, Any

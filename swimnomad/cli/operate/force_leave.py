@@ -1,7 +1,5 @@
 """`swimnomad force-leave`: force a failed member into the left state and verify the result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """`swimnomad health`: check the health of an agent."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

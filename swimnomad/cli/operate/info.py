@@ -1,7 +1,5 @@
 """`swimnomad info`: show an agent's statistics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

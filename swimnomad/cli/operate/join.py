@@ -1,7 +1,5 @@
 """`swimnomad join`: join an agent to a cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

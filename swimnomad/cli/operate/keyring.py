@@ -1,7 +1,5 @@
 """`swimnomad keyring`: manage the gossip encryption keys of a running cluster."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`swimnomad leave`: gracefully leave the cluster and stop the agent."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

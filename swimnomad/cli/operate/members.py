@@ -1,7 +1,5 @@
 """`swimnomad members`: list the members of the gossip pool."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

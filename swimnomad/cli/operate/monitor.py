@@ -1,7 +1,5 @@
 """`swimnomad monitor`: stream the logs of an agent."""
 
-from __future__ import annotations
-
 import codecs
 from typing import TYPE_CHECKING
 

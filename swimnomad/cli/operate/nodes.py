@@ -1,7 +1,5 @@
 """`swimnomad nodes`: list the client nodes of a region."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

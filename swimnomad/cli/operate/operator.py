@@ -1,7 +1,5 @@
 """`swimnomad operator`: manage Raft, autopilot and snapshots."""
 
-from __future__ import annotations
-
 import click
 
 from swimnomad.cli.operate import operator_autopilot, operator_raft, operator_rpc, operator_snapshot

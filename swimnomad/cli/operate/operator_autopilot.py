@@ -1,7 +1,5 @@
 """`swimnomad operator autopilot`: configure autopilot and check server health."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

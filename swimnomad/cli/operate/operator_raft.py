@@ -1,7 +1,5 @@
 """`swimnomad operator raft`: manage Raft peers and leadership."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

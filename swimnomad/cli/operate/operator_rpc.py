@@ -1,7 +1,5 @@
 """`swimnomad operator rpc`: make one call on a server's RPC port."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

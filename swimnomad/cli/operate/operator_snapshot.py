@@ -1,7 +1,5 @@
 """`swimnomad operator snapshot`: back up and restore the replicated state of a region."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING

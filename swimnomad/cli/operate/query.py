@@ -1,7 +1,5 @@
 """`swimnomad query`: send a query to all members and show the responses."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """One blocking RPC call, whose arguments and reply are plain JSON values."""
 
-from __future__ import annotations
-
 import base64
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """`swimnomad rtt`: estimate round-trip times from network coordinates."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

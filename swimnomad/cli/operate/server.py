@@ -1,7 +1,5 @@
 """`swimnomad server`: the gossip commands under the names that Nomad uses."""
 
-from __future__ import annotations
-
 import click
 
 from swimnomad.cli.operate import force_leave, join, members

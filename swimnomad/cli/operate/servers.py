@@ -1,7 +1,5 @@
 """`swimnomad servers`: show or replace a client agent's list of servers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """Progress of many runs on standard error: an estimate, results as they arrive, and a status."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

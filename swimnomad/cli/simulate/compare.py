@@ -1,7 +1,5 @@
 """`swimnomad compare`: run a scenario on several backends and compare the results."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from functools import partial

@@ -1,7 +1,5 @@
 """`swimnomad demo`: run and narrate the `demo` scenario on five real agents."""
 
-from __future__ import annotations
-
 import click
 
 from swimnomad.base.platforms import require_unix

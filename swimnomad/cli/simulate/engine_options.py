@@ -1,7 +1,5 @@
 """The shared options that select where runs execute and where their results are cached."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

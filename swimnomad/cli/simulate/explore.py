@@ -1,7 +1,5 @@
 """`swimnomad explore`: search random fault schedules for invariant violations."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Iterator

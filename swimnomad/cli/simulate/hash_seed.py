@@ -1,7 +1,5 @@
 """Makes the order of an application's sets the same in every run of a command."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`swimnomad lab`: an interactive cluster in the browser."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

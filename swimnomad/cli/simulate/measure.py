@@ -1,7 +1,5 @@
 """`swimnomad measure`: measure the latency and packet loss of a real network."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING

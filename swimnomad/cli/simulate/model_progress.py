@@ -1,7 +1,5 @@
 """Progress of a single run on the model, with an estimate from its measured speed."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

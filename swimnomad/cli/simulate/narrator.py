@@ -4,8 +4,6 @@ On a terminal, a table below the lines shows each agent's view of every member. 
 for the simulator, which is too fast to watch, and for clusters too large to fit.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """The options with which `run` and `replay` print a trace of the gossip messages."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable, Collection, Iterator

@@ -1,7 +1,5 @@
 """`swimnomad probe`: test every link of a live cluster from one machine."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The options that select the program of the nodes, or their application."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """`swimnomad record`: record the events of a running cluster."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Helpers that save a run's record and HTML report to a directory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path

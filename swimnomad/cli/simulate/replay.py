@@ -1,7 +1,5 @@
 """`swimnomad replay`: replay a node from a journal, or decode a journal or a capture."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator
 from contextlib import contextmanager

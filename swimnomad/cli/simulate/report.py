@@ -1,7 +1,5 @@
 """`swimnomad report`: generate an HTML report from a recorded run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

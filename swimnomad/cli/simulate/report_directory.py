@@ -1,7 +1,5 @@
 """The files in a `--report` directory, and what becomes of those of an earlier command."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`swimnomad run`: run scenarios and evaluate their checks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from pathlib import Path

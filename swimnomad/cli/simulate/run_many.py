@@ -1,7 +1,5 @@
 """Console output for a batch of runs: progress, then a summary, then the seeds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The options that `run` shares with other commands."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

@@ -3,8 +3,6 @@
 The modules for `--report` are imported only with that option, which keeps a plain run quick.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field

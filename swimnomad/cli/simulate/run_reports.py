@@ -1,7 +1,5 @@
 """The `run --report` output for several runs: one directory per run, and an overview page."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The text summary of many runs of one scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Executes the runs of `run` and `demo`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext, suppress

@@ -1,7 +1,5 @@
 """The SCENARIO argument: a file, or the name of a built-in scenario."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`swimnomad scenarios`: list, show and copy the built-in scenarios."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

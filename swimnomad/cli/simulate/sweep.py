@@ -1,7 +1,5 @@
 """`swimnomad sweep`: run a scenario with every combination of the given settings."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Iterator

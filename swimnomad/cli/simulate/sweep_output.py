@@ -1,7 +1,5 @@
 """Output of sweep results: the terminal, JSON, CSV and Parquet files, and `--report`."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

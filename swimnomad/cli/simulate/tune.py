@@ -1,7 +1,5 @@
 """`swimnomad tune`: find gossip settings for a product and its network."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

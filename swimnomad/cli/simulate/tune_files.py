@@ -1,7 +1,5 @@
 """Helpers that save `swimnomad tune` results as scenarios and verify them on real agents."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The part of `swimnomad tune` for a scenario that has a rollout."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

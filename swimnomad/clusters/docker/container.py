@@ -1,7 +1,5 @@
 """The state of a container, as `docker inspect` reports it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any

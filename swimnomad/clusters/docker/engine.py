@@ -4,8 +4,6 @@ The async functions raise `OperationError` if a command fails or times out. Exce
 they are shielded from cancellation, which would leave the engine in an unknown state.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -5,8 +5,6 @@ fail, and memberlist then abandons a probe instead of suspecting its target. Rul
 addresses of other nodes, so the host and other containers still reach every node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.faults import LinkFault

@@ -5,8 +5,6 @@ joins the network namespace, and makes our socket calls there. `relay_sockets` h
 and `probe`. A helper exits, and is removed, when its input is closed, even by SIGKILL.
 """
 
-from __future__ import annotations
-
 import errno
 import inspect
 import itertools

@@ -1,7 +1,5 @@
 """Finds or makes the image of helper containers, which needs only `python3` and `nft`."""
 
-from __future__ import annotations
-
 import inspect
 import io
 import logging

@@ -5,8 +5,6 @@ stateful_set_utils.go, newVersionedStatefulSetPod; pkg/controller/deployment/rol
 rolloutRolling; grafana/rollout-operator, README.md.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Sequence

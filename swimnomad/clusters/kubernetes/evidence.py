@@ -1,7 +1,5 @@
 """Turns the objects of a namespace into facts. `workloads.py` describes the workloads."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Sequence

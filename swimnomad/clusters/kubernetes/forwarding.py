@@ -1,7 +1,5 @@
 """Reaches the HTTP APIs of pods through `kubectl port-forward`, without a route to them."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import threading

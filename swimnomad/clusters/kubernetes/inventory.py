@@ -1,7 +1,5 @@
 """Lists the objects of a namespace, and finds the workloads that form one cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Runs the user's kubectl, so that their contexts and logins apply."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The fields of Kubernetes' objects that are read. The defaults are those of its API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from datetime import datetime

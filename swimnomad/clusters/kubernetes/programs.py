@@ -4,8 +4,6 @@ Charts start a program through a shell script, with variables, and with files fr
 Values from Secrets stay unknown.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

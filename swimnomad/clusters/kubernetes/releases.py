@@ -1,7 +1,5 @@
 """Recognises a Helm release from a workload's metadata. Helm's own records are Secrets."""
 
-from __future__ import annotations
-
 import re
 
 from swimnomad.clusters.kubernetes.objects import Metadata

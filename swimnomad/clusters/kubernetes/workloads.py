@@ -1,7 +1,5 @@
 """Turns a workload, its Services and its policies into facts. It models no network."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

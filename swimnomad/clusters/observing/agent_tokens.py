@@ -1,7 +1,5 @@
 """Identifies the agent at an address, so that it gets the token of its own product only."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import httpx

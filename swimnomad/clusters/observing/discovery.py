@@ -6,8 +6,6 @@ unreachable, which cannot be distinguished from here. An agent that disconnects 
 connections has exited. Neither is an error, and an agent that comes back is followed again.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Sources for agents with an HTTP API: the events of swimnomad, or the log of Nomad or Consul."""
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Mapping

@@ -3,8 +3,6 @@
 Supports Serf 0.8+, Nomad 1.0+ and Consul 1.7+.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from typing import Final

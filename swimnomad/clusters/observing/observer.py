@@ -5,8 +5,6 @@ only the suspicions that it raises itself, and not their refutation. A logged su
 ends when its subject logs a refutation, or when it would have timed out.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 

@@ -1,7 +1,5 @@
 """The client side of a connection to a real Serf agent's RPC port."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any, Final, cast
 

@@ -4,8 +4,6 @@ Serf's event stream is batched and seconds late, whereas its log is immediate an
 log stream starts with buffered lines; the entry for our own connection marks where new ones start.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final

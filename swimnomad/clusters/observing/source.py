@@ -1,7 +1,5 @@
 """What one agent reports: a stream of events, and snapshots of its state."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Literal, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """A cluster of which only HTTP addresses are known. It is read-only, and has no logs."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

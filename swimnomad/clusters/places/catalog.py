@@ -1,7 +1,5 @@
 """The targets that `--attach` accepts. Every command imports this, so it must stay light."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Finds a Compose project by the labels of its containers, and the product that they run."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

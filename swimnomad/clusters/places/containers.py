@@ -1,7 +1,5 @@
 """The containers of a Compose project, reached and firewalled through helper containers."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import Counter

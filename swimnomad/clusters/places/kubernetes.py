@@ -1,7 +1,5 @@
 """The pods of a Kubernetes namespace. It is read-only."""
 
-from __future__ import annotations
-
 import heapq
 import logging
 import math

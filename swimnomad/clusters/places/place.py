@@ -4,8 +4,6 @@ A `Place` lists the nodes, connects to their ports and reads their logs. Only a 
 has methods that change anything.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext

@@ -3,8 +3,6 @@
 A client-only agent has no gossip core and does not listen for RPC.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import ExitStack, asynccontextmanager

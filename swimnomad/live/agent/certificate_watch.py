@@ -1,7 +1,5 @@
 """Warnings about the agent's own expiring certificates, which peers would reject."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

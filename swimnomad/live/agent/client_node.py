@@ -7,8 +7,6 @@ heartbeat to another one.
 Source: Nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol

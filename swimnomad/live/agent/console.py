@@ -1,7 +1,5 @@
 """An agent's console output in Nomad's format: the banner, then the log."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from typing import TextIO

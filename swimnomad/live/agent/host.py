@@ -3,8 +3,6 @@
 These functions can block, indefinitely if a file system hangs, so call them in a thread.
 """
 
-from __future__ import annotations
-
 import gc
 import ipaddress
 import os

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, client/stats/host.go.
 """
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -8,8 +8,6 @@ The journal of a crash must survive the restart, so an earlier journal is rename
 A full disk must not stop the agent: the journal ends and an error is logged.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

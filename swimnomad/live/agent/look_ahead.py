@@ -5,8 +5,6 @@ a voter. A region with one real server would then have two voters, one of them s
 quorum for good. So the pool's state is first fetched with an empty push/pull.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress

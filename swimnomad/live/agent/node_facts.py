@@ -5,8 +5,6 @@ These functions can block briefly, so call them in a thread.
 Source: Nomad v1.0.4, client/fingerprint.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

@@ -10,8 +10,6 @@ choice could change when interfaces are added or removed, so it is also fixed he
 Source: Nomad v1.0.4, command/agent/agent.go, convertServerConfig.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

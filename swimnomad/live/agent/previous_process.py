@@ -6,8 +6,6 @@ also works on shared disks. The lock shows that both use the same directory rath
 its release shows that the old process has exited.
 """
 
-from __future__ import annotations
-
 import fcntl
 import struct
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs an agent as a process, handling the banner, signals and exit status."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import signal

@@ -5,8 +5,6 @@ In dev mode all state is in memory, and a restarted server starts empty.
 Source: Nomad v1.0.4, nomad/server.go: setupRaft.
 """
 
-from __future__ import annotations
-
 import random
 import time
 import uuid

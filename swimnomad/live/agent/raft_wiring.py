@@ -6,8 +6,6 @@ wakes to both overdue timers and unread messages. The reader tasks run first; ot
 would start an election even though its leader never went silent.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

@@ -8,8 +8,6 @@ agent keeps trying, without counting it as a failed attempt.
 Source: nomad v1.0.4, command/agent/retry_join.go, RetryJoin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 import trio

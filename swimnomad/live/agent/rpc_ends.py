@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/rpc.go, listen; helper/pool/pool.go.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 import time

@@ -1,7 +1,5 @@
 """The trio implementation of the `Services` interface used by the agent facade."""
 
-from __future__ import annotations
-
 import random
 import socket
 import time

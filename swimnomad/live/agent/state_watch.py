@@ -1,7 +1,5 @@
 """Change notifications for the replicated state, used by blocking queries."""
 
-from __future__ import annotations
-
 from swimnomad.live.runtime.loop import Signal, current_loop
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table

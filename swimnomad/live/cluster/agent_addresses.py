@@ -4,8 +4,6 @@ Agents use the standard ports on consecutive loopback addresses where available 
 127.0.0.0/8), and otherwise one address with offset ports.
 """
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import itertools

@@ -1,7 +1,5 @@
 """The commands to the process of a simulated local cluster, and the files that it writes."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path

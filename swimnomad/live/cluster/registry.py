@@ -4,8 +4,6 @@ The first cluster is stored in `cluster`. Others are in `clusters`, named after 
 first agent. Logs and data remain after a cluster is stopped, until the next one starts.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import shutil
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The specification of a local cluster: its nodes, their addresses and their commands."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The state file that tracks a local cluster between commands."""
 
-from __future__ import annotations
-
 import enum
 import fcntl
 import os

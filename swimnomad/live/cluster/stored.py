@@ -4,8 +4,6 @@ Several commands may share a cluster, so each change locks the file and reads it
 leaves a process behind, whatever happened before.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`join`, and the member objects that it gives to async and blocking code."""
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import socket

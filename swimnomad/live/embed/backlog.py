@@ -1,7 +1,5 @@
 """The bounded queue of events between the gossip thread and the application."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Each validates its arguments in the caller's thread, and returns a future for the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from functools import partial

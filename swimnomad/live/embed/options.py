@@ -1,7 +1,5 @@
 """Validation of the application's arguments, before they reach the gossip thread."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import re

@@ -1,7 +1,5 @@
 """The values that an embedded member returns to the application."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal, cast
 

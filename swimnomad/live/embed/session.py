@@ -1,7 +1,5 @@
 """What a member does on real sockets and in the simulator alike: join, run commands, fail."""
 
-from __future__ import annotations
-
 import logging
 import random
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """An embedded member on real sockets, in the gossip thread."""
 
-from __future__ import annotations
-
 import atexit
 import ipaddress
 import logging

@@ -1,7 +1,5 @@
 """The gossip thread, and how trio and asyncio code waits for its futures."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Binds a gossip endpoint's UDP socket and TCP listener to the same port."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from typing import NamedTuple

@@ -6,8 +6,6 @@ stops and pending output is flushed for a bounded time. If it fails, `StreamFail
 EOF from the peer (`StreamEnded`) does not end it, since we can still write.
 """
 
-from __future__ import annotations
-
 import errno
 import math
 import os

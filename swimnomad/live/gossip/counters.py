@@ -1,7 +1,5 @@
 """What a gossip endpoint reports to operators: counters, and socket problems that it tolerates."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 
 from swimnomad.base.names import Address

@@ -8,8 +8,6 @@ timers, which are all that an idle member handles, are fed to the core by the ta
 them, because switching tasks costs as much as handling them. They never overtake the inbox.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Closes gossip sockets in a forked child, which would otherwise keep their ports in use."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

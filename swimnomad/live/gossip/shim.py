@@ -5,8 +5,6 @@ one check of an empty table per datagram. A blocked stream stalls as if its pack
 data is delivered once the block is lifted, unless the core has timed out first.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 import random

@@ -1,7 +1,5 @@
 """The TCP side of a gossip endpoint: the listener and the open connections."""
 
-from __future__ import annotations
-
 import socket
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The UDP side of a gossip endpoint."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 

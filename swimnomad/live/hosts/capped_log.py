@@ -1,7 +1,5 @@
 """Saves a program's output in a file of bounded size."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterable, AsyncIterator
 from pathlib import Path

@@ -8,8 +8,6 @@ Enabling the CPU controller there makes it the root of a threaded subtree, whose
 until they are marked as threaded (Linux, Documentation/admin-guide/cgroup-v2.rst, "Threads").
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

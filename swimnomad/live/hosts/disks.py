@@ -4,8 +4,6 @@ strace delays each fsync, and a tmpfs under the data directory can be filled. Ne
 sandbox. `fsfreeze` would: it needs root, and leaves processes that cannot be killed until a thaw.
 """
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import suppress
 from pathlib import Path

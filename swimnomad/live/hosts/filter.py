@@ -5,8 +5,6 @@ receiver's. A rule either drops the packet, always or with some probability, or 
 packet forwarder, which implements the faults that nftables cannot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.faults import LinkFault, carriers_part

@@ -9,8 +9,6 @@ An ordinary user also gets a user namespace, in which they are root. That gives 
 sandbox's network, and no additional permissions outside it.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -5,8 +5,6 @@ conflict with others. Each host's only neighbour is the router. The kernel's nei
 all namespaces share, therefore needs two entries per host instead of one per pair.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -9,8 +9,6 @@ Run as `python -m swimnomad.live.hosts.packet_forwarder DEVICE`. It prints `read
 changes as JSON lines from standard input until EOF.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import heapq

@@ -5,8 +5,6 @@ blocking-query parameters, call the handler, encode its result, compress it if t
 that, and send it with the common headers.
 """
 
-from __future__ import annotations
-
 import html
 import logging
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Reads request bodies, with limits on size and time."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, NamedTuple
 

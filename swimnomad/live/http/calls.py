@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/http.go, parse, parseWait.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple

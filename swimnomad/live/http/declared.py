@@ -7,8 +7,6 @@ the body and the rest become headers, unless the operation sets `is_whole`. If t
 the response is a 404 with the operation's `missing` text.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, get_args, get_origin

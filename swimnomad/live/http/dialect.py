@@ -6,8 +6,6 @@ output is indented by four spaces and ends with a newline.
 Source: nomad v1.0.4, command/agent/http.go, wrap.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterable, Iterator

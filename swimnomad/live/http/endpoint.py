@@ -1,7 +1,5 @@
 """The type of an entry in the routing table."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, NamedTuple
 

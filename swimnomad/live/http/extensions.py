@@ -22,8 +22,6 @@ agent:write.
     DELETE /v1/swimnomad/faults/NAME    remove a fault
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ unknown top-level field is an error; a missing or null nested field is treated a
 Source: go-bexpr v0.1.12, grammar/grammar.peg and evaluate.go.
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Callable, Mapping, Sequence

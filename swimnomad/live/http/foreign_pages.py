@@ -15,8 +15,6 @@ these headers is always accepted.
 Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle DNS rebinding.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Mapping
 

@@ -5,8 +5,6 @@ closed without a response. Each failure is logged, except for peers that disconn
 anything, such as port checks.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import socket

@@ -24,8 +24,6 @@ The problems, and where each is worked around:
    be needed again for HTTP/2, which Nomad does not support (`_read_data`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import trio

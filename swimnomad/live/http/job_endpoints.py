@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/job_endpoint.go, http_oss.go.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ As in Nomad, the receiving agent does this, so the job can be forwarded to a rea
 Source: nomad v1.0.4, api/jobs.go, api/tasks.go, the methods Canonicalize.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, KeyringOperationRequest.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import msgspec

@@ -4,8 +4,6 @@ Closing a socket with unread input can make the kernel discard the last data sen
 side is shut down at first, and the client's remaining input is drained for a short time.
 """
 
-from __future__ import annotations
-
 import trio
 
 LINGER_MAX = 1.0

@@ -6,8 +6,6 @@ names of Nomad's counters, and it takes as long as the rest of a request.
 Source: Prometheus, "Exposition formats", text format 0.0.4.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from functools import cache, lru_cache

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, command/agent/agent_endpoint.go, status_endpoint.go, regio
 stats_endpoint.go.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from swimnomad.errors import OperationError

@@ -4,8 +4,6 @@
 that its handler parses. `BODIES` describes request bodies. Routes without details are still listed.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections.abc import Iterable, Iterator, Mapping

@@ -3,8 +3,6 @@
 Source: nomad v1.6.0, nomad/state/paginator/paginator.go, Page and next.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

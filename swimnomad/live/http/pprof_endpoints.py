@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, agentPprof; Go's net/http/pprof.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The routing table of the HTTP API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING

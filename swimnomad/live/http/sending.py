@@ -1,7 +1,5 @@
 """Sends responses as ASGI messages, gzipped if the client accepts it, with the common headers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial

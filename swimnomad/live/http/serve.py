@@ -5,8 +5,6 @@ After any TLS handshake (`handshake.py`), Hypercorn serves the connection
 time whatever the clients do.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """The JSON forms of ACL policies, ACL tokens and the autopilot configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

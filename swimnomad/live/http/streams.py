@@ -6,8 +6,6 @@ arrives already framed from `nomad/requests/monitor.py`.
 Source: nomad v1.0.4, command/agent/event_endpoint.go; agent_endpoint.go, AgentMonitor.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ current clients send every field.
 Source: nomad v1.11.3, command/agent/http.go, registerHandlers; the request types in api/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -6,8 +6,6 @@ messages, they use distinct MessagePack types for strings and bytes; either is a
 Source: serf v0.9.5, client/const.go; cmd/serf/command/agent/ipc.go, Send.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Annotated, Final
 

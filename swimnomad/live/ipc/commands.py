@@ -6,8 +6,6 @@ raises `CommandFailed`, with a body if clients expect one.
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, handleRequest and what it calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple

@@ -11,8 +11,6 @@ kept. Callers pass in the monotonic time in seconds.
 Source: serf v0.9.5, serf/coalesce.go, coalesce_member.go, coalesce_user.go.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from typing import Final

@@ -3,8 +3,6 @@
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, listen.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Final
 

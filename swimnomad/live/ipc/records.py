@@ -3,8 +3,6 @@
 Source: serf v0.9.5, client/const.go; cmd/serf/command/agent/ipc.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

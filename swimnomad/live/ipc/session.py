@@ -6,8 +6,6 @@ cancelled without leaving a partial record on the wire, and a slow client delays
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, handleClient, handleRequest.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 from collections import deque

@@ -7,8 +7,6 @@ Source: serf v0.9.5, cmd/serf/command/agent, ipc_event_stream.go, ipc_log_stream
 ipc_query_response_stream.go.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ The wording is that of memberlist v0.5 and Serf v0.9. Messages that may repeat, 
 senders can cause, are logged once per cause and interval.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ The standard `logging` module is not used because its loggers are global, and on
 many agents, each with its own level.
 """
 
-from __future__ import annotations
-
 import enum
 import time
 from collections import deque

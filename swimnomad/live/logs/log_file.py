@@ -4,8 +4,6 @@ Naming and rotation follow Nomad 1.0.4 (command/agent/log_file.go): each file is
 creation time, and every agent start creates a new one.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

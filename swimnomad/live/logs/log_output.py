@@ -4,8 +4,6 @@ Either can hang, for example on a network disk or a stopped log daemon. If the a
 peers would mark it failed. So a dedicated thread does the writing, from a bounded queue.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -1,7 +1,5 @@
 """Tails a log file, masking and escaping its lines for display in a terminal."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Passes the records of Python's `logging` module to an agent's log."""
 
-from __future__ import annotations
-
 import logging
 
 from swimnomad.live.logs.log import AgentLog, Level

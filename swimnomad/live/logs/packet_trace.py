@@ -1,7 +1,5 @@
 """Writes an agent's gossip messages to its log, while the log has a reader at the level `trace`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from swimnomad.base.faults import FaultTable

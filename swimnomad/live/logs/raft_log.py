@@ -3,8 +3,6 @@
 The wording follows hashicorp/raft where it has an equivalent message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

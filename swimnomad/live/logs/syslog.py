@@ -4,8 +4,6 @@ Only the local syslog socket is used, never the network. Lines are tagged `nomad
 (v1.0.4, command/agent/command.go, SetupLoggers), so that existing syslog rules apply to them.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Sequence

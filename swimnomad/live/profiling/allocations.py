@@ -4,8 +4,6 @@ Tracing slows the process considerably, so it runs only while a profile is being
 process was started with it enabled: `PYTHONTRACEMALLOC=16 swimnomad agent …`.
 """
 
-from __future__ import annotations
-
 import ast
 import sys
 import tracemalloc

@@ -7,8 +7,6 @@ and garbage collection are not recorded.
 Go's parser validates every transition and requires sequence numbers on starts and wake-ups.
 """
 
-from __future__ import annotations
-
 import itertools
 import sys
 import time

@@ -4,8 +4,6 @@ Profiles cover the whole process. If it runs several agents, each sees all of th
 a time can take a CPU profile or a trace.
 """
 
-from __future__ import annotations
-
 import gc
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The call stacks of this process's tasks and threads, for profiles and traces."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import CodeType, FrameType
 

@@ -6,8 +6,6 @@ steps and the I/O waits between them; another shows when tasks start and exit.
 Source: "Trace Event Format", the format of catapult's trace-viewer; trio, `trio.abc.Instrument`.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from typing import Any

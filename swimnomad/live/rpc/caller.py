@@ -7,8 +7,6 @@ cases the outcome is indeterminate.
 Source: nomad v1.0.4, helper/pool/pool.go, RPC, StreamingRPC; nomad/client_rpc.go, NodeRpc.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager

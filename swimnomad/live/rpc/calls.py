@@ -8,8 +8,6 @@ Arguments and replies are opaque bytes here.
 Source: hashicorp/net-rpc-msgpackrpc, codec.go.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

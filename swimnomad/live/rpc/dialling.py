@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, helper/pool/pool.go, getNewConn.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from collections.abc import Awaitable, Callable

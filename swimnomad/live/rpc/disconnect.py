@@ -1,7 +1,5 @@
 """Cancellation of a request's handler when the peer disconnects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

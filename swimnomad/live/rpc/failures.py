@@ -6,8 +6,6 @@ well-known phrases, so these messages are part of the protocol.
 Source: nomad v1.0.4, nomad/structs/errors.go.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container
 from typing import Final

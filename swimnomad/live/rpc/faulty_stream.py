@@ -1,7 +1,5 @@
 """Fault injection for RPC connections: blocked traffic stalls, as if packets were lost."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

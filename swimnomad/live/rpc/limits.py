@@ -6,8 +6,6 @@ others are either constants in Nomad or do not exist there.
 Source: nomad v1.0.4, nomad/structs/config/limits.go, helper/pool/pool.go.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Value

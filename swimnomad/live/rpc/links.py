@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/client_rpc.go, NodeRpc, NodeStreamingRpc.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager

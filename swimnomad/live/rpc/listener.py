@@ -8,8 +8,6 @@ invalid. The reason is logged, using Nomad's messages.
 Source: nomad v1.0.4, nomad/rpc.go, listen, handleConn.
 """
 
-from __future__ import annotations
-
 import errno
 import math
 import socket

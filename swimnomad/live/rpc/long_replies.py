@@ -1,7 +1,5 @@
 """Encodes and decodes the replies of list operations one row at a time."""
 
-from __future__ import annotations
-
 import io
 import types
 import typing

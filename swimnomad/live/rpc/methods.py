@@ -1,7 +1,5 @@
 """Dispatch of RPC methods to the agent, with request and reply encoding."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial

@@ -20,8 +20,6 @@ acts on the session only while it is the current entry in the session's table.
 Source: hashicorp/yamux v0.1.2, spec.md, session.go.
 """
 
-from __future__ import annotations
-
 import operator
 from collections import deque
 from contextlib import AbstractContextManager

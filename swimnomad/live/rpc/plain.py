@@ -4,8 +4,6 @@ On a multiplexed session, the reader task notices a disconnect even while a hand
 bounded read-ahead task does the same.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import AbstractContextManager
 from typing import Final, Protocol

@@ -7,8 +7,6 @@ the caller knows whether it is safe to repeat a request that may have arrived.
 Source: nomad v1.0.4, helper/pool/pool.go.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import AsyncIterator, Callable

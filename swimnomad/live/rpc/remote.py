@@ -1,7 +1,5 @@
 """The `Remote` implementation that calls other agents through an RPC connection pool."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from functools import partial

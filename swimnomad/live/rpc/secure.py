@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, helper/tlsutil/config.go.
 """
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from typing import Final

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/rpc.go, handleNomadConn, handleStreamingConn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Literal, Protocol
 

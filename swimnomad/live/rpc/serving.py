@@ -7,8 +7,6 @@ callers keep streams for reuse. A failure on one stream does not affect the othe
 Source: nomad v1.0.4, nomad/rpc.go, handleConn, handleMultiplex, handleMultiplexV2.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Awaitable, Callable
 from functools import partial

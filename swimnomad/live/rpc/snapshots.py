@@ -9,8 +9,6 @@ contains an error:
 Source: nomad v1.0.4, nomad/operator_endpoint.go, snapshotSave, snapshotRestore.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Awaitable, Callable

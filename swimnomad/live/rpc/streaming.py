@@ -14,8 +14,6 @@ The event stream has `"Event": {"Data": …}` in place of `Payload`.
 Source: nomad v1.0.4, nomad/structs/streaming_rpc.go; client/structs/structs.go, StreamErrWrapper.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """A minimal single-task wake-up primitive, cheaper than `trio.Event`."""
 
-from __future__ import annotations
-
 import trio
 
 

@@ -10,8 +10,6 @@ the suspicions cause more gossip. With only a few gossip ticks per iteration, go
 time and probes are answered promptly.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections import deque

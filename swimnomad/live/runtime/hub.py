@@ -1,7 +1,5 @@
 """Distributes a core's events to synchronous listeners and buffered subscribers."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator

@@ -1,7 +1,5 @@
 """The bounded input queue of the task that owns a core."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from typing import Any

@@ -4,8 +4,6 @@ The child's standard input is a socket, which the kernel closes when the parent 
 worker drives its cluster over that socket. Any other run starts a cleaner, which only waits.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import pickle

@@ -3,8 +3,6 @@
 It is trio, except while a simulated node runs that code in virtual time.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Ways to run tasks in a nursery whose exceptions are not wrapped in groups."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 

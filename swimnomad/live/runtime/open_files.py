@@ -1,7 +1,5 @@
 """The open files that nodes with one socket each need."""
 
-from __future__ import annotations
-
 from swimnomad.base.file_limit import require_open_files
 
 SPARE_FILES = 200

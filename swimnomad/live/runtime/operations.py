@@ -1,7 +1,5 @@
 """Tracks the commands whose callers are waiting for an outcome."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -6,8 +6,6 @@ identity of a peer is the user who owns its socket, which Linux reports.
 Source: sock_diag(7), and linux/inet_diag.h.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Child processes, identified by PID and start time so that a reused PID is never signalled."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -4,8 +4,6 @@ Otherwise Ctrl-S in a terminal, a pager or a hung log collector would block the 
 its peers would mark it failed.
 """
 
-from __future__ import annotations
-
 import os
 import select
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Rate limits for log lines: one per cause and interval."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """A core's timers on the real clock."""
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections.abc import Callable, Hashable

@@ -8,8 +8,6 @@ A worker thread is only the fallback, for inputs of bounded size. While it compu
 for the GIL after every system call, and it cannot be cancelled when the client disconnects.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from time import perf_counter

@@ -1,7 +1,5 @@
 """Atomic file writes that survive a power failure."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -5,8 +5,6 @@ A second `PUT /v1/acl/bootstrap` is rejected with a reset index. Writing that nu
 changes with each bootstrap, so a leftover file is harmless.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

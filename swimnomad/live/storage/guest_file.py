@@ -4,8 +4,6 @@ A restarted guest must not advertise itself as a server of their region until it
 region now, or their leader would make it a voter. They might all be down when it starts.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, command/agent/agent.go, setupNodeID; client/client.go, nod
 command/agent/keyring.go.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import fcntl

@@ -4,8 +4,6 @@ It is written often and never synced, because stale marks are still correct, onl
 A corrupt file is ignored. The first line is a checksum of the rest. See `raft.memory`.
 """
 
-from __future__ import annotations
-
 import os
 import zlib
 from pathlib import Path

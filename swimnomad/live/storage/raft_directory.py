@@ -8,8 +8,6 @@ All methods can block on the disk, so they are called from worker threads: log c
 time, and snapshot data concurrently with them.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Sequence
 from pathlib import Path

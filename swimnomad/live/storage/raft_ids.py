@@ -9,8 +9,6 @@ Every step is idempotent and the log is rewritten last, so the next start comple
 migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from functools import partial

@@ -14,8 +14,6 @@ Every step is idempotent and the file is deleted last, so a crash during recover
 Source: nomad v1.0.4, nomad/server.go, setupRaft; hashicorp/raft v1.1.3, peersjson.go.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -7,8 +7,6 @@ killed before it had finished.
 Source: serf v0.9.5, serf/snapshot.go.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import partial

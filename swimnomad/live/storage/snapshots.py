@@ -5,8 +5,6 @@ file with its final name is always complete. The trailer has a JSON description,
 and description, and their sizes; all are verified at startup. The two newest snapshots are kept.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import os

@@ -16,8 +16,6 @@ rejected, so a server never starts from a partial log.
 The file is created under a temporary name and renamed once complete. It is locked while open.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import struct

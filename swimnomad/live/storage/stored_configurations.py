@@ -1,7 +1,5 @@
 """Reads and rewrites the Raft configurations in a stopped server's log and snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Non-blocking storage for a live Raft node, with disk I/O in worker threads."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from functools import partial

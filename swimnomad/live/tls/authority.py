@@ -5,8 +5,6 @@ Go check: basic constraints, key usages, and subject and authority key identifie
 no I/O: callers pass in the dates and receive PEM.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 from datetime import datetime, timedelta

@@ -9,8 +9,6 @@ listener also checks the role in the certificate name. This runs after the hands
 reading any data, because Python does not expose OpenSSL's verify callback.
 """
 
-from __future__ import annotations
-
 import ssl
 import warnings
 from collections.abc import Callable

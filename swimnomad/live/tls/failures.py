@@ -4,8 +4,6 @@ OpenSSL's messages do not say which end is at fault. In these, "the peer's certi
 locally and "our certificate" was rejected by the peer.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator, Mapping
 

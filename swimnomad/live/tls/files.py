@@ -4,8 +4,6 @@ OpenSSL reads the files again by path. They are checked here first because OpenS
 vague, and it would prompt on the terminal for the password of an encrypted key.
 """
 
-from __future__ import annotations
-
 import hashlib
 from datetime import datetime
 from pathlib import Path

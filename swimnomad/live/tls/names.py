@@ -6,8 +6,6 @@ Without this check, any client certificate could be used to impersonate a server
 Source: nomad v1.0.4, nomad/server.go, validateRPCRegionPeer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 DOMAIN = "nomad"

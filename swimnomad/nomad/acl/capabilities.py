@@ -4,8 +4,6 @@ Source: nomad v1.0.4, acl/policy.go, Parse; acl/acl.go, NewACL, findAllMatchingW
 pools and `_LATER`, the same files in v1.11.3.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ Rules are HCL or JSON. Host volume and quota sections are validated but grant no
 Source: nomad v1.0.4, acl/policy.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache

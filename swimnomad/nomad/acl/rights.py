@@ -6,8 +6,6 @@ that `deny` overrides everything else.
 Source: nomad v1.0.4, acl/acl.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

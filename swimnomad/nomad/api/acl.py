@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/structs/structs.go, nomad/acl_endpoint.go.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from typing import Annotated

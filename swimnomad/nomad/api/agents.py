@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/structs/structs.go, client/structs/structs.go, client/stats/host.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated
 

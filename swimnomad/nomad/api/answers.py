@@ -3,8 +3,6 @@
 These plain JSON types are written by agents, read by the CLI and published in the OpenAPI file.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/search_endpoint.go, namespace_endpoint.go, csi_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.nomad.api.fields import ApiRecord

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/event_endpoint.go, nomad/structs/event.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.nomad.api.agents import AgentMonitor

@@ -10,8 +10,6 @@ snake_case: `last_contact` is `LastContact`. Their types determine the encoding:
 Inherited fields come after a record's own, matching how Nomad embeds its envelopes.
 """
 
-from __future__ import annotations
-
 import base64
 import datetime
 import inspect

@@ -6,8 +6,6 @@ not use pass through as `Detail`. Durations and integer times are in nanoseconds
 Source: nomad v1.0.4, nomad/structs/structs.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Final
 

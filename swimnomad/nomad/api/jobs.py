@@ -4,8 +4,6 @@ Source: nomad v1.0.4, nomad/job_endpoint.go, eval_endpoint.go, alloc_endpoint.go
 deployment_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated
 

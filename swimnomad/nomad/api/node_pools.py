@@ -3,8 +3,6 @@
 Source: nomad v1.11.3, nomad/node_pool_endpoint.go, nomad/structs/node_pool.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.nomad.api.fields import ApiRecord

@@ -6,8 +6,6 @@ integers signed. They round-trip byte for byte if the sender encoded them as Go 
 Source: nomad v1.0.4, nomad/structs/structs.go, nomad/node_endpoint.go.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from functools import partial

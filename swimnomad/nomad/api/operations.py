@@ -9,8 +9,6 @@ The envelopes are those of nomad v1.0.4, nomad/structs/structs.go: QueryOptions,
 QueryMeta.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Callable
 from enum import Enum

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/operator_endpoint.go, nomad/structs/operator.go.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from swimnomad.nomad.api.fields import (

@@ -1,7 +1,5 @@
 """Lenient parsing of HTTP responses from any agent version, and request body types."""
 
-from __future__ import annotations
-
 import inspect
 import types
 import typing

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, nomad/status_endpoint.go, regions_endpoint.go. `Swimnomad.
 extension, which Nomad servers reject as unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Final
 

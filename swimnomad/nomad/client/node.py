@@ -15,8 +15,6 @@ TTL below one second is rounded up.
 Source: nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 """
 
-from __future__ import annotations
-
 import enum
 import math
 import random

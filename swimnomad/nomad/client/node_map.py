@@ -5,8 +5,6 @@ swimnomad runs no tasks, so the node has no drivers and reports all of the host'
 Source: nomad v1.0.4, client/client.go, setupNode; client/fingerprint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

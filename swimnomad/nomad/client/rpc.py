@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, client/rpc.go, RPC; client/client.go.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager

@@ -7,8 +7,6 @@ load over all servers.
 Source: nomad v1.0.4, client/servers/manager.go; client/rpc.go, resolveServer.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import random
 from collections.abc import Awaitable, Callable, Iterable, Sequence

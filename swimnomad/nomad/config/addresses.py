@@ -6,8 +6,6 @@ is loaded. Host names are resolved later, when the agent starts.
 Source: Nomad v1.0.4, command/agent/config.go, normalizeAddrs.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Callable

@@ -7,8 +7,6 @@ One default differs from Nomad on purpose: an agent binds to 127.0.0.1 rather th
 so nothing listens on the network unless configured to.
 """
 
-from __future__ import annotations
-
 import platform
 import re
 from collections.abc import Mapping

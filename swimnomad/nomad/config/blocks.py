@@ -3,8 +3,6 @@
 Durations are in seconds.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from swimnomad.base.names import Address, Redacted, Value

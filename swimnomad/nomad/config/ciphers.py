@@ -4,8 +4,6 @@ Source: nomad v1.0.4, helper/tlsutil/config.go, ParseCiphers. The names follow G
 IANA names, except that the two ChaCha20 suites omit the hash suffix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 TLS_VERSIONS = ("tls10", "tls11", "tls12", "tls13")

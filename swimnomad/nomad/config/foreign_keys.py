@@ -1,7 +1,5 @@
 """Nomad configuration keys that swimnomad accepts but mostly ignores, grouped by block."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.nomad.config.keys import Key, KeyKind, fields

@@ -1,7 +1,5 @@
 """Discovery of the local network interfaces, for address templates."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from ipaddress import ip_address, ip_interface
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Descriptions of configuration keys: type, default and merge rule."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping
 from types import MappingProxyType

@@ -7,8 +7,6 @@ backups. `schema.py` defines the keys and `settings.py` merges them.
 Source: Nomad v1.0.4, command/agent/config.go and config_parse.go.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Validation of web origins (RFC 6454 §6.2), as sent in the `Origin` header."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urlsplit
 

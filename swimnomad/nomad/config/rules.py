@@ -3,8 +3,6 @@
 Messages match Nomad's where it has the same check (v1.0.4, command/agent/command.go).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import PurePosixPath

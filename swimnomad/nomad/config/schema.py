@@ -11,8 +11,6 @@ Two kinds of keys:
     (`READ_HERE`); the rest are logged as ignored.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Literal

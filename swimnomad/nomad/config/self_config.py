@@ -3,8 +3,6 @@
 Durations are integer nanoseconds, secrets are redacted, and the gossip key is omitted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.base.durations import duration_text

@@ -4,8 +4,6 @@ A parsed file is checked against the schema, and unknown keys or wrong types are
 location. Later sources override earlier ones by Nomad's rules for each `KeyKind`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 

@@ -3,8 +3,6 @@
 Source: Nomad v1.0.4, nomad/util.go: isNomadServer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -13,8 +13,6 @@ A rejected server is logged once per reason and retried with exponential backoff
 it neither blocks other servers nor counts toward a quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 

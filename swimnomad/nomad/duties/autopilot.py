@@ -4,8 +4,6 @@ Source: Nomad v1.0.4, its vendored copy of Consul's autopilot; for the cleanup,
 hashicorp/raft-autopilot v0.1.6, reconcile.go, pruneDeadServers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

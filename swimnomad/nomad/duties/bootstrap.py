@@ -13,8 +13,6 @@ exists only in gossip cannot block bootstrapping.
 Source: Nomad v1.0.4, nomad/serf.go, maybeBootstrap, which counts every server in the member list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from swimnomad.base.timers import SetTimer

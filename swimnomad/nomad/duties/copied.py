@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/leader.go, diffACLPolicies, diffACLTokens.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 

@@ -4,8 +4,6 @@ A node that returns before it is collected keeps its operator settings; after th
 new node. The leader collects periodically. A forced collection removes all nodes that are down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.nomad.state.commands import DeleteTokens, DeregisterNodes

@@ -10,8 +10,6 @@ The region belongs to the side that has Raft peers. A real server without peers 
 servers is itself the guest. If both sides have a leader, neither yields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

@@ -11,8 +11,6 @@ leadership with a quorum.
 Source: Nomad v1.0.4, nomad/heartbeat.go.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 

@@ -5,8 +5,6 @@ effect blocks later ones until leadership changes. Timer deadlines are absolute,
 node's clock. `StandAside` and `TakePart` are passed to Raft unchanged.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping
 from typing import Any, Final, Literal

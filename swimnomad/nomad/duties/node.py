@@ -16,8 +16,6 @@ other servers. Effect numbers are never reused, so results from an earlier term 
 Source: Nomad v1.0.4, nomad/leader.go, nomad/heartbeat.go.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
 from typing import assert_never

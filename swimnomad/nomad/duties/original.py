@@ -16,8 +16,6 @@ the copy was made, so an operator must decide (`peers.json`). A copy that starts
 voter is down is indistinguishable from a server that has moved, and becomes leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

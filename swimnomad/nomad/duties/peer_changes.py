@@ -4,8 +4,6 @@ Changes are made one at a time, and each is decided from the current state when 
 front. `reconcile` picks the change for a server, and `admission` decides whether it may be a peer.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final

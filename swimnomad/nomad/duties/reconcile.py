@@ -13,8 +13,6 @@ moved server and re-adds it as a non-voter, and never updates the leader's own e
 region.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal, NamedTuple
 
 from swimnomad.base.names import Address

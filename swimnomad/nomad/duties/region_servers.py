@@ -10,8 +10,6 @@ peers in sync with them. Which servers it verifies depends on its role:
   unknown servers that send Raft requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple

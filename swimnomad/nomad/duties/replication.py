@@ -16,8 +16,6 @@ deleted locally.
 Source: nomad v1.0.4, nomad/leader.go, replicateACLPolicies, replicateACLTokens.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Settings for the leader's duties, read from the agent configuration."""
 
-from __future__ import annotations
-
 from swimnomad.base.durations import parse_duration
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig

@@ -3,8 +3,6 @@
 The duties keep no copies of these, so every decision is based on current data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

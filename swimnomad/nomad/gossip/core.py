@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/serf.go, serfEventHandler.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 

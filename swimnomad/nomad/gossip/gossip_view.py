@@ -6,8 +6,6 @@ The core emits no events for diagnostics or for Raft. The driver inserts `Suspic
 `LeaderHeard` into the stream, so they do not appear in journals.
 """
 
-from __future__ import annotations
-
 import base64
 
 from swimnomad.base.names import host_of_ip

@@ -6,8 +6,6 @@ rely on them.
 Source: memberlist v0.2.2, memberlist.go, Join and resolveAddr.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Awaitable, Callable, Sequence
 

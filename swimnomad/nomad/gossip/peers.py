@@ -9,8 +9,6 @@ safe rules remove it.
 Source: Nomad v1.0.4, nomad/serf.go: nodeJoin, nodeFailed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 from functools import lru_cache
 from types import MappingProxyType

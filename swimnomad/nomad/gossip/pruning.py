@@ -7,8 +7,6 @@ sees the member as leaving afterwards.
 Source: serf v0.9.5, serf/serf.go, handlePrune.
 """
 
-from __future__ import annotations
-
 from swimnomad.nomad.process.services import Services
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.node import SerfNode

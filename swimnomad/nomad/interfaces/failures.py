@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/structs/errors.go; command/agent/http.go, errCodeFromHandler.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

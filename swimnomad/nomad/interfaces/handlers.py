@@ -1,7 +1,5 @@
 """Types of the tables that map each request class to its handler."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 

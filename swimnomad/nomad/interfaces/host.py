@@ -5,8 +5,6 @@ The driver collects the raw data as `HostFacts`.
 Source: nomad v1.0.4, command/agent/host/host.go, network.go.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 Source: hashicorp/go-memdb, index.go, UUIDFieldIndex.
 """
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -6,8 +6,6 @@ it requests. A connection belongs to the first node that shows its secret on it.
 Source: nomad v1.0.4, nomad/client_rpc.go, addNodeConn, getNodeConn.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 

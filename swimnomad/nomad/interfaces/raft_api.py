@@ -1,7 +1,5 @@
 """Raft types used by the Nomad layer: peers, status, snapshots and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """The interface for calling other agents, implemented by `rpc` and faked in tests."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, nomad/structs/structs.go, PeriodicConfig; hashicorp/cronex
 cronexpr.go, Next, and cronexpr_parse.go.
 """
 
-from __future__ import annotations
-
 import datetime
 import re
 import zoneinfo

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/deploymentwatcher/deployment_watcher.go.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.nomad.api.job_records import (

@@ -6,8 +6,6 @@ Nomad has separate logic for each block type. This module uses one rule: scalars
 Source: nomad v1.0.4, nomad/structs/diff.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import zip_longest
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Drafts, which stage changes to one job's records before the leader commits them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter
 from typing import Any, Final

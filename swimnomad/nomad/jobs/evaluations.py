@@ -1,7 +1,5 @@
 """Creation of evaluations after node changes, and processing of pending evaluations."""
 
-from __future__ import annotations
-
 from swimnomad.nomad.api.job_records import BLOCKED, COMPLETE, PENDING, Allocation, Evaluation
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.jobs import deployments

@@ -1,7 +1,5 @@
 """Simulation of the allocation updates that clients would send: started, healthy, finished."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

@@ -6,8 +6,6 @@ from its scheduled time, so a new leader that repeats the first write does not c
 Source: nomad v1.0.4, nomad/periodic.go.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

@@ -10,8 +10,6 @@ they are replaced, at most `max_parallel` at a time during a deployment.
 Source: nomad v1.0.4, scheduler/reconcile.go, computeGroup.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, defaultdict
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/job_endpoint.go, Plan; scheduler/annotate.go.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final

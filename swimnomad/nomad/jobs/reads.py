@@ -3,8 +3,6 @@
 All records are in the default namespace. Every read supports blocking queries.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable
 from functools import partial

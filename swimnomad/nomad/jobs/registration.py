@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/job_endpoint.go, Register, validateJobUpdate.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec.structs import replace
 

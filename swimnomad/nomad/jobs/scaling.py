@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/job_endpoint.go, Scale, ScaleStatus.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -5,8 +5,6 @@ They have no table of their own: each is read from the `Scaling` block of a job'
 Source: nomad v1.0.4, nomad/scaling_endpoint.go; structs/structs.go, validateScalingPolicy.
 """
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ leader continues where the previous one stopped. As in Nomad, each step is a sep
 watchers see an evaluation before its allocations, and see allocations as pending before they run.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Final

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/structs/structs.go, Job.Validate, Job.SpecChanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/job_endpoint.go, alloc_endpoint.go, deployment_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The marker for dropped events, kept apart from `services.py`, which imports the Nomad API."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.swim.effects import Event
 
 

@@ -6,8 +6,6 @@ reused for requests that follow shortly after.
 Source: nomad v1.0.4, client/stats/host.go.
 """
 
-from __future__ import annotations
-
 from swimnomad.nomad.api.agents import CpuStats, HostStats
 from swimnomad.nomad.process.services import CpuTimes, HostReading, Services
 

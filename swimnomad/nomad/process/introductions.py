@@ -4,8 +4,6 @@ Neither real Nomad servers nor the first swimnomad release implement the identit
 distinguished by the `Job` service, which only Nomad has.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Address

@@ -12,8 +12,6 @@ itself, so its peers must first detect that they have no leader; the transfer av
 Source: nomad v1.0.4, nomad/server.go, Leave; serf v0.9.5, serf/serf.go, Leave.
 """
 
-from __future__ import annotations
-
 import enum
 import logging
 from collections.abc import Callable

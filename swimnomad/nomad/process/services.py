@@ -1,7 +1,5 @@
 """The interfaces that the `Agent` facade needs, implemented for real and simulated nodes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager

@@ -8,8 +8,6 @@ Source: nomad v1.0.4, nomad/acl_endpoint.go; for token lifetimes, v1.11.3, nomad
 ACLToken.Canonicalize and ACLToken.Validate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/search_endpoint.go, search_endpoint_oss.go, namespace_endpoint.go.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from typing import Final

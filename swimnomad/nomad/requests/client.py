@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, client/agent_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, cast

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, nomad/stream/subscription.go, filter; event_broker.go, acl
 nomad/state/events.go, eventFromChange.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterator, Mapping
 from functools import partial
 from typing import Any, Final

@@ -9,8 +9,6 @@ start of the batch rather than the stream.
 Source: nomad v1.0.4, client/lib/streamframer/framer.go.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator
 from contextlib import aclosing, asynccontextmanager, contextmanager

@@ -5,8 +5,6 @@ Validation order and error messages match Nomad's.
 Source: nomad v1.0.4, nomad/node_endpoint.go.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Iterable, Mapping
 

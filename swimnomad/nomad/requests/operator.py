@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/operator_endpoint.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING

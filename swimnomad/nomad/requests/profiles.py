@@ -6,8 +6,6 @@ data from the running process, and this module converts it to the requested form
 Source: nomad v1.0.4, command/agent/pprof/pprof.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

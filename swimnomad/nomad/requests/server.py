@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/server.go, setupRpcServer.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from typing import Any, cast

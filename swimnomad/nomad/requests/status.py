@@ -3,8 +3,6 @@
 Source: Nomad v1.0.4, nomad/status_endpoint.go, nomad/regions_endpoint.go.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import msgspec

@@ -6,8 +6,6 @@ and caches them. While no server is reachable, it keeps using expired cache entr
 Source: nomad v1.0.4, nomad/acl.go, client/acl.go.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Sequence

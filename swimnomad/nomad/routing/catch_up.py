@@ -8,8 +8,6 @@ A server has caught up once it has applied the last index that a leader reported
 startup, because a leader's log contains every committed entry.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.errors import OperationError

@@ -9,8 +9,6 @@ is no leader and it has at least some state.
 Source: nomad v1.0.4, nomad/rpc.go, forward; nomad/client_agent_endpoint.go.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Awaitable, Callable
 from typing import Any

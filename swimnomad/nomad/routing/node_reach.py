@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/client_rpc.go, findNodeConnAndForward; nomad/util.go, getNodeForRpc.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -5,8 +5,6 @@ Requests are held for about as long as an election takes.
 Source: nomad v1.0.4, nomad/rpc.go, forward, getLeader.
 """
 
-from __future__ import annotations
-
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import RequestFailed, no_leader

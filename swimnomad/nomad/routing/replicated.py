@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/rpc.go, raftApply, blockingRPC, setQueryMeta.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from typing import Any, Protocol

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, nomad/rpc.go, raftApply.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

@@ -7,8 +7,6 @@ previously committed entries (`leader_barrier`).
 Source: nomad v1.0.4, nomad/leader.go.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

@@ -15,8 +15,6 @@ because its replacement is waiting for the disk.
 If the disk fails, the queue is dropped and the node is notified, which stops it.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -9,8 +9,6 @@ or a server could accept the log of another region. HashiCorp's raft and early v
 neither send nor read these fields.
 """
 
-from __future__ import annotations
-
 import enum
 import uuid
 from collections.abc import Iterable

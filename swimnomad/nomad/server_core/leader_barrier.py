@@ -6,8 +6,6 @@ entries. Until then it must not run its duties or serve requests from its state.
 Source: nomad v1.0.4, nomad/leader.go.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Operation

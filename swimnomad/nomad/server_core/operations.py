@@ -4,8 +4,6 @@ Every command's callback is called exactly once, with the result or an `Operatio
 indicates whether the command definitely failed or may have been applied.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator

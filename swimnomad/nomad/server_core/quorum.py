@@ -1,7 +1,5 @@
 """Whether a leader can remove a voter, which may be itself, and still have a quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from typing import Final
 

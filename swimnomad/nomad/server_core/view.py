@@ -1,7 +1,5 @@
 """A read-only view of one server's Raft state."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import Address
 from swimnomad.nomad.interfaces.raft_api import (
     RaftPeer,

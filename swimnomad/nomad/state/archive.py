@@ -10,8 +10,6 @@ soon as it exceeds a limit.
 Source: nomad v1.0.4, helper/snapshot/archive.go, snapshot.go.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """A per-server, in-memory buffer of recent state changes, for the event stream."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

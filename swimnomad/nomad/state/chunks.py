@@ -5,8 +5,6 @@ memory can take several milliseconds per MiB on a virtual machine. Only `bytes.j
 GIL for a large copy, so everything else works on one chunk at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

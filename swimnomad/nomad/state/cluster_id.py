@@ -6,8 +6,6 @@ to belong to no cluster in the meantime. An entry that is not known to be commit
 the next leader may have replaced it with another ID.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.nomad.state.commands import BadCommand, SetClusterId, decode_command

@@ -13,8 +13,6 @@ Real Nomad servers use different fields, so they cannot share a log with swimnom
 Source: nomad v1.0.4, nomad/structs/structs.go, MessageType.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

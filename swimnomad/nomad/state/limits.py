@@ -4,8 +4,6 @@ Requests are validated before they become commands, with Nomad's error messages.
 repeated when a command is applied, so that the limits do not depend on the proposer.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -14,8 +14,6 @@ higher index. Raft indexes cannot have gaps, so such a restore leaves the state'
 the log's by a fixed offset, which is stored in snapshots.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Timestamps are integer Unix times in seconds or nanoseconds, because floats would lose precision.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Annotated
 

@@ -8,8 +8,6 @@
 A snapshot is loaded completely or not at all: any invalid record rejects the whole snapshot.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, Protocol

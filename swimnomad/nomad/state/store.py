@@ -6,8 +6,6 @@ between two awaits of a reader.
 Source: nomad v1.0.4, nomad/state/state_store.go; nomad/fsm.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Table names, and the sorted record container that the state store uses."""
 
-from __future__ import annotations
-
 import enum
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ The leader does all scheduling and writes complete records to the log (`ChangeWo
 entry involves no scheduling logic, so that logic can change without a new log format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 

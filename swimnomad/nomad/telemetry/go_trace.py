@@ -7,8 +7,6 @@ event, and its arguments, all as varints. This writer has one thread and one gen
 Source: Go 1.26, src/internal/trace: tracev2/events.go, batch.go (readBatch), generation.go.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Hashable
 

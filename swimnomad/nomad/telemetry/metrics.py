@@ -7,8 +7,6 @@ quantiles.
 Source: github.com/armon/go-metrics v0.3.4, inmem.go, metrics.go, prometheus/prometheus.go.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections import deque

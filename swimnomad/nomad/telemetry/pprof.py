@@ -6,8 +6,6 @@ is needed: varints and length-delimited fields.
 Source: github.com/google/pprof proto/profile.proto; for the text, Go's runtime/pprof.
 """
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Works out from a node's command line which product it runs, and with which settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path, PurePosixPath

@@ -4,8 +4,6 @@ The file may be HCL, JSON or YAML, or text with flags: a command line, a systemd
 shell variables. Documents inside YAML strings, as in a ConfigMap or Helm values, are read too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds the configuration files that a Compose file gives to a product's containers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Reads the gossip and Raft settings from a product's own configuration."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Container, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Looks up ports, keys and other single values in a product's configuration."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence

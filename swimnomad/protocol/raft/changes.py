@@ -8,8 +8,6 @@ leader has committed an entry in its own term.
 Source: Ongaro 2014, §4.1; D. Ongaro: "bug in single-server membership changes" (raft-dev, 2015).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from swimnomad.base.names import Operation

@@ -1,7 +1,5 @@
 """Advances the commit index and passes committed entries to the state machine."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.effects import Apply
 from swimnomad.protocol.raft.events import ConfigurationChanged

@@ -5,8 +5,6 @@ healthy leaders are deposed. The lease must not exceed the heartbeat timeout, or
 still consider itself leader after the next one is elected.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swimnomad.base.names import Value

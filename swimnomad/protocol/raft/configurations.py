@@ -5,8 +5,6 @@ committing it requires the new majority. If its entry is truncated, the previous
 applies again. A follower learns of commits late, so it may hold several uncommitted configurations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog, Snapshot

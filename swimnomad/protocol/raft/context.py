@@ -9,8 +9,6 @@ sends to a peer persists the term first. A server that forgot its vote in a cras
 vote twice in one term and elect two leaders.
 """
 
-from __future__ import annotations
-
 import random
 
 from msgspec import UNSET, UnsetType

@@ -10,8 +10,6 @@ Effects before a `Persist*` need not wait, so a leader replicates entries in par
 write (Ongaro 2014, §10.2.1).
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft.inputs import Ticket

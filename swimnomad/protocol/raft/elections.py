@@ -15,8 +15,6 @@ election then needs a quorum of followers to have noticed, which takes about two
 Source: Ongaro 2014, §3.4, §4.2.3, §9.6; hashicorp/raft v1.7.3, raft.go, runFollower, requestVote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 

@@ -27,8 +27,6 @@ Source: the recovery protocol in B. Liskov, J. Cowling: Viewstamped Replication 
 2012), §4.3, also uses a nonce and a quorum of other servers.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import UNSET, UnsetType

@@ -1,7 +1,5 @@
 """Events that the Raft core emits."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import Operation
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress

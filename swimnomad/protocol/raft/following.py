@@ -15,8 +15,6 @@ about to replace.
 Source: Ongaro 2014, §3.5, §3.8.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.raft.commits import Commits
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections

@@ -5,8 +5,6 @@ A command carries an operation number; exactly one event with that number report
 Deadlines are absolute, in seconds of the node's clock.
 """
 
-from __future__ import annotations
-
 import enum
 
 from swimnomad.base.names import Operation, Value

@@ -7,8 +7,6 @@ snapshots and other requests each use a connection from a small idle pool.
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

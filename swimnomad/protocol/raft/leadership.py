@@ -9,8 +9,6 @@ expires, so that clients try elsewhere. A leader that removes itself keeps leadi
 itself, until the change is committed (§4.2.2).
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.raft.commits import Commits
 from swimnomad.protocol.raft.config import HEARTBEATS_PER_TIMEOUT
 from swimnomad.protocol.raft.context import RaftContext

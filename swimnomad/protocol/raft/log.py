@@ -4,8 +4,6 @@ Changes are visible immediately. The core makes them durable by emitting a match
 effect for each, in the same order.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Sequence
 

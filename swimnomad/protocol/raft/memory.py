@@ -17,8 +17,6 @@ are committed, and it lets no leader replace those.
 A server that does not know `Recall` closes the connection, and is not waited for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -8,8 +8,6 @@ our own extensions, which Nomad 1.0.4 does not support. So are the fields `found
 Source: hashicorp/raft v1.1.3, commands.go.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swimnomad.base.names import Value

@@ -59,8 +59,6 @@ Source: D. Ongaro: Consensus: Bridging Theory and Practice (Stanford, 2014), cit
 as "Ongaro 2014".
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType

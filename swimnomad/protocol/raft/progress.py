@@ -11,8 +11,6 @@ it probes first. After a failure it backs off exponentially. An answered heartbe
 Source: etcd-io/raft v3.7.0, tracker/progress.go.
 """
 
-from __future__ import annotations
-
 import enum
 from collections import deque
 from typing import NamedTuple

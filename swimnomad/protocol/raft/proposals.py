@@ -6,8 +6,6 @@ is committed at that index, the outcome is certain. A write that is still pendin
 reported as indeterminate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from swimnomad.base.names import Operation

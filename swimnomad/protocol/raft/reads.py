@@ -8,8 +8,6 @@ first commit an entry in its own term, because until then its commit index may b
 One round of heartbeats confirms all reads that arrived before it.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Operation
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.events import ReadReady

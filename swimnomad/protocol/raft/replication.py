@@ -10,8 +10,6 @@ If a follower rejects an append, the leader retries at the hinted index, and alw
 last attempt, so the search terminates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec import UNSET

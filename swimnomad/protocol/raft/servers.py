@@ -4,8 +4,6 @@ Only one server is added, removed or changed at a time. Any majority of one conf
 overlaps any majority of the next, so the two cannot make conflicting decisions (Ongaro 2014, §4.1).
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterable
 from functools import lru_cache

@@ -11,8 +11,6 @@ A restore writes a whole state into the log in chunks. It triggers an immediate 
 log is compacted through the last chunk, even if that leaves few entries for lagging followers.
 """
 
-from __future__ import annotations
-
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.effects import (

@@ -1,7 +1,5 @@
 """Statistics for Nomad's `raft` stats block."""
 
-from __future__ import annotations
-
 import enum
 
 from swimnomad.base.names import Value

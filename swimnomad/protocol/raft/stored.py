@@ -1,7 +1,5 @@
 """The persisted state that a Raft node starts from."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Value

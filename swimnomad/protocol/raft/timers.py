@@ -1,7 +1,5 @@
 """Timer keys of the Raft core. Setting a timer replaces any timer with an equal key."""
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 from swimnomad.protocol.raft.servers import ServerAddress
 

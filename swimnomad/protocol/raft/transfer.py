@@ -6,8 +6,6 @@ so that voters grant them despite having a live leader (Ongaro 2014, §3.10). If
 no new term within an election timeout, it remains leader.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Operation
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.events import TransferDone

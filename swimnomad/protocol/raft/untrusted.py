@@ -4,8 +4,6 @@ Each check returns the reason for rejecting a request, or None. The checks run b
 changes, so a rejected request has no effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.protocol.raft.context import RaftContext

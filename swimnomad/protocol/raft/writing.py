@@ -5,8 +5,6 @@ are written together. The effects between them run afterwards, which is later th
 never too early. Snapshot data is written separately.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -23,8 +23,6 @@ That peer drops the former address by itself, within the sum of:
     n * probe_interval         the entry is removed only when a probe pass starts
 """
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.base.names import Value

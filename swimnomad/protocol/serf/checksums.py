@@ -1,7 +1,5 @@
 """Digests of member lists, which are equal if the names and statuses are."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 

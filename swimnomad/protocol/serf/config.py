@@ -1,7 +1,5 @@
 """Settings of the Serf layer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -3,8 +3,6 @@
 Components do no I/O. They update this state and request effects, which `SerfNode.handle` returns.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 

@@ -16,8 +16,6 @@ Source: serf v0.9.5, coordinate/client.go, coordinate.go; Dabek, Cox, Kaashoek, 
 (SIGCOMM 2004).
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Mapping

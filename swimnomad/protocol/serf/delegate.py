@@ -1,7 +1,5 @@
 """The Serf layer's implementation of the gossip layer's hooks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -11,8 +11,6 @@ A force-leave has only the first phase, and a timeout there is an error.
 Source: serf v0.9.5, serf/serf.go, Leave, forceLeave and Shutdown.
 """
 
-from __future__ import annotations
-
 import enum
 
 from swimnomad.base.names import Operation, Value

@@ -1,7 +1,5 @@
 """Events of the Serf layer. Gossip-layer events that it does not consume pass through."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping
 

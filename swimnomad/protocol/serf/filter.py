@@ -1,7 +1,5 @@
 """Admission control for members: Serf's own checks, followed by the application's filter."""
 
-from __future__ import annotations
-
 import string
 from collections.abc import Sequence
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Decodes the Serf messages that the gossip layer delivers, and passes them to their handlers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Commands that the Serf layer adds to the inputs of the gossip layer."""
 
-from __future__ import annotations
-
 import enum
 
 from swimnomad.base.names import Operation, Value

@@ -7,8 +7,6 @@ another (`force-leave` does). If that node is alive, it refutes the leave with a
 Source: serf v0.9.5, serf/serf.go, handleNodeJoinIntent, handleNodeLeaveIntent, handlePrune.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import address_at

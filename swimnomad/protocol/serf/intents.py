@@ -4,8 +4,6 @@ A gossiped intent can overtake the alive message that introduces its node. Witho
 intent would be lost, and a leaving node would appear alive.
 """
 
-from __future__ import annotations
-
 import enum
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ split after the network heals.
 Source: serf v0.9.5, serf/serf.go, Join, handleRejoin and reconnect.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Sequence

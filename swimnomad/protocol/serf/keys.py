@@ -8,8 +8,6 @@ only after its earlier ones have finished: gossip does not keep their order.
 Source: serf v0.9.5, serf/keymanager.go, internal_query.go.
 """
 
-from __future__ import annotations
-
 import base64
 from collections import deque
 from collections.abc import Callable, Sequence

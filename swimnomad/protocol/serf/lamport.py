@@ -7,8 +7,6 @@ after another was received always has a later time. Messages with equal times ar
 Source: L. Lamport: Time, Clocks, and the Ordering of Events in a Distributed System (1978).
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 LTIME_MAX = 2**64 - 1

@@ -13,8 +13,6 @@ if the leave intent arrived before the loss, else as a failure.
 Source: serf v0.9.5, serf/serf.go, Member, memberState.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, MutableMapping
 from types import MappingProxyType
 from typing import Final

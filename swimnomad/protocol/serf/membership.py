@@ -13,8 +13,6 @@ different orders then disagree permanently, and a prune can erase a live member.
 Source: serf v0.9.5, serf/serf.go, handleNodeJoin, handleNodeLeave, handleNodeUpdate, eraseNode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple

@@ -7,8 +7,6 @@ default and Nomad disables it.
 Source: serf v0.9.5, serf/serf.go, handleNodeConflict, resolveNodeConflict.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import host_of_ip
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.serf.context import SerfContext

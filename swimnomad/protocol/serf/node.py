@@ -10,8 +10,6 @@ transitions, `intent_traffic` handles intents, and `departures` and `joins` run 
 `keys` and `name_vote` are built on queries. `inbox` decodes the messages for these components.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

@@ -4,8 +4,6 @@ memberlist refuses a peer with Serf's version numbers, and would pass Serf's mes
 its application.
 """
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING, ClassVar
 

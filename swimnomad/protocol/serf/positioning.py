@@ -1,7 +1,5 @@
 """Updates the local network coordinate from the acks to probes."""
 
-from __future__ import annotations
-
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.coordinates import distance

@@ -6,8 +6,6 @@ each member, from which the receiver infers an intent.
 Source: serf v0.9.5, serf/delegate.go, LocalState, MergeRemoteState.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -6,8 +6,6 @@ exponential time on a malicious pattern, whereas RE2 runs in linear time.
 Source: serf v0.9.5, serf/query.go, shouldProcessQuery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Protocol

@@ -6,8 +6,6 @@ through that many other members, in case the direct path is blocked.
 Source: serf v0.9.5, serf/event.go, Respond; query.go, relayResponse.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ Intents determine membership status, so an application that sends many events mu
 Source: serf v0.9.5, serf/delegate.go, GetBroadcasts; serf.go, checkQueueDepth.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.events import QueueTooLong
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue

@@ -7,8 +7,6 @@ the rest to the application.
 Source: serf v0.9.5, serf/serf.go, handleQuery; internal_query.go.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

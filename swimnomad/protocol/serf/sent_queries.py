@@ -3,8 +3,6 @@
 Source: serf v0.9.5, serf/serf.go, Query, handleQueryResponse; query.go.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Container

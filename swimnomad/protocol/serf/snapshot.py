@@ -6,8 +6,6 @@ and queries. The format is Serf's, one record per line, so the two can read each
 Source: serf v0.9.5, serf/snapshot.go.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable
 from typing import Final

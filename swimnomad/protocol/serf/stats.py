@@ -3,8 +3,6 @@
 Source: serf v0.9.5, serf/serf.go, Stats.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.serf.lamport import Clocks
 from swimnomad.protocol.serf.members import SerfMemberTable
 from swimnomad.protocol.serf.queues import BroadcastQueues

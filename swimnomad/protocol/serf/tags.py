@@ -3,8 +3,6 @@
 Source: serf v0.9.5, serf/serf.go, encodeTags, decodeTags.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 

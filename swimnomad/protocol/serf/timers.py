@@ -1,7 +1,5 @@
 """Timer keys of the Serf layer. Setting a timer replaces any timer with an equal key."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.protocol.swim.inputs import Timer

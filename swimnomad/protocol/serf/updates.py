@@ -10,8 +10,6 @@ Source: memberlist v0.5.1, delegate.go; grafana/dskit, kv/memberlist/memberlist_
 ring/model.go; prometheus/alertmanager, cluster/channel.go and silence/silence.go.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from collections import deque

@@ -6,8 +6,6 @@ gossip missed still gets the event later. This is why the buffer has a size limi
 Source: serf v0.9.5, serf/serf.go, UserEvent, handleUserEvent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple

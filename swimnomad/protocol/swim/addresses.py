@@ -3,8 +3,6 @@
 Source: memberlist v0.5.1, config.go, IPAllowed.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 

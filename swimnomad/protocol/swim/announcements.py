@@ -7,8 +7,6 @@ expires. A process that exited earlier would be marked failed instead of left.
 Source: memberlist v0.5.1, memberlist.go, UpdateNode, Leave.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Operation
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.config import META_BYTES_MAX

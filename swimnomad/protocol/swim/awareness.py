@@ -11,8 +11,6 @@ before suspecting others while the score is high:
     -1  a probe succeeded
 """
 
-from __future__ import annotations
-
 
 class Awareness:
     """A health score from 0 (healthy) to `max_multiplier` - 1.

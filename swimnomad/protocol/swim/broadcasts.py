@@ -15,8 +15,6 @@ the longest message that fits. This matters when thousands are queued.
 Source: memberlist v0.5.1, queue.go; Das, Gupta, Motivala: SWIM (DSN 2002), section 4.1.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, insort
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Both decode the same messages. An overloaded node sends with the non-compressing ones; see `gossip`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

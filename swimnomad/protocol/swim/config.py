@@ -1,7 +1,5 @@
 """Gossip node settings and the built-in timing profiles."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

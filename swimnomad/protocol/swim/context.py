@@ -5,8 +5,6 @@ effects, which `SwimNode.handle` returns. This is why a journal of inputs can re
 why a test can compare lists instead of waiting for packets.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Final

@@ -8,8 +8,6 @@ delay news of a failure.
 Source: memberlist v0.5.1, net.go, sendMsg, rawSendMsgPacket; broadcast.go, getBroadcasts.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Address

@@ -1,7 +1,5 @@
 """Calls from the gossip layer to the layer above (memberlist's hooks)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

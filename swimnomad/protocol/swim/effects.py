@@ -4,8 +4,6 @@ Effects are plain values, so tests can compare them and journals can record them
 knowledge of the protocol to execute them.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from swimnomad.base.names import Address, Stream, Value

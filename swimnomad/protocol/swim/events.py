@@ -4,8 +4,6 @@ Events are effects, so journals record them, and a new event type would change e
 Purely informational output is therefore a diagnostic instead; see `remarks`.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Address, Operation
 from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.effects import Event

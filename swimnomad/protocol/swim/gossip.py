@@ -11,8 +11,6 @@ memberlist has no such rule.
 Source: memberlist v0.5.1, state.go, gossip.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.protocol.swim.context import SwimContext

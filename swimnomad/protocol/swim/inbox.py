@@ -1,7 +1,5 @@
 """Unpacks UDP packets, skips their stale messages, and passes the others to their handlers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Inputs are plain values, so a journal of `(now, input)` pairs can replay a node.
 """
 
-from __future__ import annotations
-
 from typing import final
 
 from swimnomad.base.names import Address, Operation, Stream, Value

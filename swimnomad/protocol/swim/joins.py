@@ -6,8 +6,6 @@ pool, and one exchange with each part reunites it.
 Source: memberlist v0.5.1, memberlist.go, Join.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget

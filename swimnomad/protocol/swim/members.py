@@ -20,8 +20,6 @@ message from a new address do so if the name may be reclaimed. See `docs/explana
 Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode.
 """
 
-from __future__ import annotations
-
 import enum
 import random
 from collections.abc import Callable, Iterator, Mapping, MutableMapping

@@ -6,8 +6,6 @@ node, so gossip dies out once all nodes have it.
 Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode, refute.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from msgspec.structs import replace

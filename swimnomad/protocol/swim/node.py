@@ -14,8 +14,6 @@ Source: Das, Gupta, Motivala: SWIM (DSN 2002); Dadgar, Phillips, Currey: Lifegua
 1707.00788).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from functools import partial

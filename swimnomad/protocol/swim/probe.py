@@ -17,8 +17,6 @@ Source: memberlist v0.5.1, state.go, probe, probeNode; Das, Gupta, Motivala: SWI
 section 3.1.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

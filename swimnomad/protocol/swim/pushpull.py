@@ -11,8 +11,6 @@ stale and a live member needs time to refute it.
 Source: memberlist v0.5.1, state.go, pushPullNode, verifyProtocol, mergeState.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import lru_cache

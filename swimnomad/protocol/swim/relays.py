@@ -6,8 +6,6 @@ distinguish a dead target from a failure of its own network (see `awareness`).
 Source: memberlist v0.5.1, net.go, handleIndirectPing.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Address, address_at
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.datagrams import Sender

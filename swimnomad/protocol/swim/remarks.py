@@ -4,8 +4,6 @@ They go to a listener instead of being emitted as events. Journals record every 
 event type would make journals from earlier versions replay differently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

@@ -3,8 +3,6 @@
 Source: memberlist v0.5.1, util.go, kRandomNodes.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

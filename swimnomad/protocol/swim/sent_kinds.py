@@ -8,8 +8,6 @@ A request on a stream is a message as soon as its node starts to connect, as in 
 bytes count only once the connection is established.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.protocol.wire.messages import (

@@ -9,8 +9,6 @@ and values of n or more are rejected. Each swap consumes at least one word, so g
 per remaining swap never advances the generator too far.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 from typing import Any, Final

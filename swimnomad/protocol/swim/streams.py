@@ -12,8 +12,6 @@ protect against hung or malicious peers, for whom a connection is cheap while it
 Source: memberlist v0.5.1, net.go, handleConn, sendAndReceiveState.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from swimnomad.base.names import Address, Stream

@@ -11,8 +11,6 @@ Source: memberlist v0.5.1, suspicion.go; Dadgar, Phillips, Currey: Lifeguard (ar
 LHA-Suspicion.
 """
 
-from __future__ import annotations
-
 import math
 from functools import lru_cache
 

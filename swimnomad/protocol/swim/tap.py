@@ -1,7 +1,5 @@
 """Picks the packets out of a node's inputs and effects, and decodes them with its keys."""
 
-from __future__ import annotations
-
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.errors import MalformedMessage

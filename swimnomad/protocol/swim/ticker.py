@@ -6,8 +6,6 @@ of probes.
 Source: memberlist v0.5.1, state.go, triggerFunc; Go's time.Ticker.
 """
 
-from __future__ import annotations
-
 import math
 
 

@@ -4,8 +4,6 @@ Each key identifies its subject (a sequence number, an incarnation or a stream),
 fires after it has become obsolete matches nothing and is harmless.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Operation, Stream
 from swimnomad.protocol.swim.inputs import DeferrableTimer, Timer
 

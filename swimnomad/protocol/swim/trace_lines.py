@@ -1,7 +1,5 @@
 """The lines of a packet trace, as text and as JSON."""
 
-from __future__ import annotations
-
 import json
 
 from swimnomad.base.faults import Transport

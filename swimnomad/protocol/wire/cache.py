@@ -5,8 +5,6 @@ in the same process. Compressing, decompressing and parsing dominate the cost of
 are complete byte strings, so the cache can never change a result.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import Final
 

@@ -5,8 +5,6 @@
 Source: memberlist v0.5.1, net.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, Final

@@ -5,8 +5,6 @@ Each packet costs a system call and headers regardless of its size, so gossip fi
 Source: memberlist v0.5.1, util.go, makeCompoundMessage, decodeCompoundMessage.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Final

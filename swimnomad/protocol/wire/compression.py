@@ -7,8 +7,6 @@ therefore cached, and short messages are checked with `estimate` first.
 Source: memberlist v0.5.1, util.go, compressPayload, decompressBuffer.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 Source: serf v0.9.5, serf/ping_delegate.go, AckPayload, NotifyPingComplete.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.base.names import Value

@@ -6,8 +6,6 @@ would be gossiped as a new member.
 Source: memberlist v0.5.1, net.go, ingestPacket, rawSendMsgPacket.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 

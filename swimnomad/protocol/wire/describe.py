@@ -3,8 +3,6 @@
 A description never contains a payload or a tag, because those can hold keys and tokens.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import assert_never
 

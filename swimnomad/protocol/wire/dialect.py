@@ -16,8 +16,6 @@ objects, and only the schema decides what is valid.
 Source: memberlist v0.2.2, util.go, encode, decode, with go-msgpack v0.5.3.
 """
 
-from __future__ import annotations
-
 import contextlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping

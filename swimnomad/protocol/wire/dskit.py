@@ -6,8 +6,6 @@ address before it and an MD5 digest after it, and ends with the connection.
 Source: grafana/dskit, kv/memberlist/tcp_transport.go, writeTo and handleConnection.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final
 

@@ -7,8 +7,6 @@ format. Version 0, which pads to 16 bytes, is for peers that speak protocol 1.
 Source: memberlist v0.5.1, security.go, encryptPayload, decryptPayload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from typing import TYPE_CHECKING

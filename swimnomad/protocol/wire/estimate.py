@@ -7,8 +7,6 @@ skipping compression because of them never changes the packet.
 Source: Go's compress/lzw, writer.go.
 """
 
-from __future__ import annotations
-
 import struct
 from functools import lru_cache
 from itertools import islice

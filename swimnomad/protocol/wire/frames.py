@@ -12,8 +12,6 @@ because the sender may simply have a different key. Any other violation closes t
 Source: memberlist v0.5.1, net.go, readStream, rawSendMsgStream, readRemoteState.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Generator
 from functools import lru_cache

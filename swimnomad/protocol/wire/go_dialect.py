@@ -10,8 +10,6 @@ packer cannot write a positive number in signed form. Keys are encoded once per 
 Source: nomad v1.0.4, nomad/structs/structs.go, MsgpackHandle, with go-msgpack v1.1.5.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
 from typing import Any, Final, NamedTuple

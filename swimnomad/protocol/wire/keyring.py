@@ -7,8 +7,6 @@ other nodes.
 Source: memberlist v0.5.1, keyring.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from swimnomad.errors import KeyringError

@@ -6,8 +6,6 @@ keeps sending to the address, and each side then adds the other's members.
 Source: memberlist v0.5.1, label.go.
 """
 
-from __future__ import annotations
-
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire.messages import MessageType
 

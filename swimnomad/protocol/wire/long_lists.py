@@ -4,8 +4,6 @@ A C parser holds the GIL until it finishes, which takes seconds for a large snap
 This module passes it only one item at a time.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Mapping
 from typing import Any, Final

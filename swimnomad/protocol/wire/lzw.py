@@ -10,8 +10,6 @@ integers instead of single bits, and the encoder does two list lookups per byte.
 Source: Go's compress/lzw, writer.go, reader.go.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from functools import cache

@@ -7,8 +7,6 @@ is nil on the wire, which means the same as empty but is encoded differently.
 Source: memberlist v0.5.1, net.go, the message types.
 """
 
-from __future__ import annotations
-
 import enum
 
 from swimnomad.base.names import Value

@@ -7,8 +7,6 @@ only until the object ends. Either way, no byte is scanned twice.
 Source: the MessagePack specification; hashicorp/net-rpc-msgpackrpc, codec.go.
 """
 
-from __future__ import annotations
-
 import io
 from typing import Final
 

@@ -8,8 +8,6 @@ message count are limited per packet.
 Source: memberlist v0.5.1, net.go, ingestPacket, handleCommand, rawSendMsgPacket.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

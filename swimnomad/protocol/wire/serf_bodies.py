@@ -7,8 +7,6 @@ bytes or a list is nil on the wire, which means the same as empty but is encoded
 Source: serf v0.9.5, serf/messages.go.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Mapping
 

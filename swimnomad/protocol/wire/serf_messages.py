@@ -3,8 +3,6 @@
 Source: serf v0.9.5, serf/messages.go, encodeMessage, encodeRelayMessage, encodeFilter.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The `live` backend: starts a local cluster, runs a scenario on it, and removes it."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Start with `views.py`. To add a check, add a class to one of these modules.
 """
 
-from __future__ import annotations
-
 from swimnomad.scenario.expect import (
     failures,
     load,

@@ -1,7 +1,5 @@
 """Checks for the completeness, speed and accuracy of failure detection."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import reduce
 from operator import or_

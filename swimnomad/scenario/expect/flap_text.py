@@ -1,7 +1,5 @@
 """Formats flaps as a summary sentence and as a per-node table."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 

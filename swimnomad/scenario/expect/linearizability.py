@@ -23,8 +23,6 @@ Source: Herlihy and Wing, TOPLAS 1990; Wing and Gong, JPDC 1993; Lowe, Testing f
 2017 (just-in-time linearization).
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """The check of the nodes' traffic."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import ClassVar, NamedTuple

@@ -1,7 +1,5 @@
 """Checks of what gossip carries: user events, queries, and the queues in which they wait."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Per-node checks for errors and health."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import ClassVar

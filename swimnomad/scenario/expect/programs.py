@@ -1,7 +1,5 @@
 """The check on test programs, with which users state their own requirements."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from msgspec.structs import replace

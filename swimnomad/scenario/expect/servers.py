@@ -1,7 +1,5 @@
 """Raft checks for the leader, the peer set and the history of client operations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet

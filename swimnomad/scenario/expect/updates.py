@@ -1,7 +1,5 @@
 """Checks of an application's gossip: the delivery of updates, backlogs, and the hash ring."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import astuple

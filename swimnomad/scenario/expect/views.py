@@ -1,7 +1,5 @@
 """Checks of member lists: whether they are correct, consistent, and as expected."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial

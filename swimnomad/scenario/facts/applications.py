@@ -1,7 +1,5 @@
 """The user's own code in a run: its exits, exceptions, output and traffic."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 
 from msgspec.structs import replace

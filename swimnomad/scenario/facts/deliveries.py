@@ -5,8 +5,6 @@ only the name, so its events are counted instead. A node is expected to get ever
 sent after its first start.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, insort
 from collections import Counter

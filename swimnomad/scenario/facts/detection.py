@@ -5,8 +5,6 @@ have noticed. The observers of such an outage are the peers that cannot reach th
 peer is one of them, and so is a peer that starts later and learns of the node as alive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Answers the questions of `tables.py` from the dictionaries in `MemberLists`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container, Hashable, Mapping, MutableMapping
 from typing import Protocol

@@ -3,8 +3,6 @@
 An event that only one topic of the facts needs is defined next to that topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Literal, NamedTuple
 

@@ -5,8 +5,6 @@ The facts are a function of the run's events: what the steps did, and what the n
 whatever the backend.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import MethodType
 from typing import Any

@@ -10,8 +10,6 @@ separately. Only the suspected member can refute, so it was alive, with one exce
 died and was restarted while still suspected. That suspicion was correct, and is not counted.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ Both start with an accusation: a failed probe, whose suspicion then spreads. A f
 cause only if it was in effect between that probe and the event.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

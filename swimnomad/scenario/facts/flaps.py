@@ -9,8 +9,6 @@ its exit, even if it outlasts a restart. One across a partition is expected, and
 separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

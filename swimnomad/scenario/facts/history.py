@@ -1,7 +1,5 @@
 """Client requests for reading and writing ACL tokens, and the history of their outcomes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from enum import Enum
 from typing import Literal

@@ -1,7 +1,5 @@
 """Tracks the leaders and the leaderless periods of each region during a run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from swimnomad.protocol.cluster_events import RunEvent

@@ -5,8 +5,6 @@ it has taken the leave for a crash. That is neither a flap nor a false positive,
 has left is not live.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.protocol.cluster_events import RunEvent

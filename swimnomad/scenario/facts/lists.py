@@ -1,7 +1,5 @@
 """What each node reports about the members, and whether these lists are correct."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 
 from swimnomad.base.overlay import Overlay

@@ -3,8 +3,6 @@
 Simulated agents count the warnings that they would log.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence

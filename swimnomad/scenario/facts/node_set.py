@@ -1,7 +1,5 @@
 """Sets of nodes with a bit for each, so that a million nodes are compared in microseconds."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from functools import cached_property

@@ -3,8 +3,6 @@
 Nodes with different labels are in different clusters.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Mapping
 from functools import reduce

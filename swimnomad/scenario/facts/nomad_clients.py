@@ -3,8 +3,6 @@
 They are not members of the gossip pool, so they have no views, and no member list has them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

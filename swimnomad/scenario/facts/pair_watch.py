@@ -6,8 +6,6 @@ million. Subjects that a rule treats alike, and that an observer still lists as 
 are therefore evaluated as a group. Only changed entries are visited one by one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Hashable, Iterable, Iterator, Mapping
 from typing import Protocol
 

@@ -4,8 +4,6 @@ A backend reports the deepest queue of each kind on any node. The simulator does
 depth rises or becomes 0, and at each step. Real agents are sampled, so their peaks can be missed.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The Raft state of each server, and what hindered elections and writes over time."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping
 from typing import NamedTuple

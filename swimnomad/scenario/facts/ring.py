@@ -6,8 +6,6 @@ that node. A node is ready from the first time that its copy allows all requests
 probe would ensure. Only ready nodes get requests, so all requests fail while no node is ready.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

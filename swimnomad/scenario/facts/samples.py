@@ -3,8 +3,6 @@
 A sample can show that something has happened, but not that it has never happened.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.topic import Aspect, on
 

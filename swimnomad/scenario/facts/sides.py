@@ -1,7 +1,5 @@
 """The groups into which partitions and labels divide the running nodes."""
 
-from __future__ import annotations
-
 from itertools import chain
 
 from swimnomad.scenario.facts.facts import Facts

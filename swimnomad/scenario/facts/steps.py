@@ -3,8 +3,6 @@
 A step is identified by its title, such as `2 (churn)`. All its executions in a loop share that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The one way from the steps and the backend of a run to its checker, facts and sinks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@
 its changes in batches, and answers from its arrays.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple, Protocol
 

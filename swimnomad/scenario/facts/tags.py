@@ -1,7 +1,5 @@
 """The Serf tags of each node, what its peers list for it, and how each change has spread."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A count for each node, which grows for a whole set of nodes at once."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.facts.node_set import NodeSet
 
 

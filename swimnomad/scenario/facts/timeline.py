@@ -5,8 +5,6 @@ start a check late, the tables are rewound in place, the check starts as it woul
 edits are applied again. Only the new check gets the inputs, and no node takes part.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, MutableMapping
 from dataclasses import dataclass
 from typing import Any

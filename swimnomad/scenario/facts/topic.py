@@ -4,8 +4,6 @@ A topic changes only in its handlers, which `Facts.apply` calls. A handler may r
 That is passed to the other topics like an event, and then to the running checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Literal, NamedTuple
 

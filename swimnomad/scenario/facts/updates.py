@@ -6,8 +6,6 @@ that process ends first, but it has then missed every deadline that had already 
 update with the same key counts as a delivery of the older one.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left
 from collections import Counter

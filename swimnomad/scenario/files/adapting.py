@@ -5,8 +5,6 @@ are written to a copy of its YAML nodes before the other values of `--set` apply
 literally, and the result is validated like any file.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

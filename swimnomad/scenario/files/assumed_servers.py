@@ -1,7 +1,5 @@
 """Gives a product its usual servers if a scenario needs a leader, but does not name any."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.base.prose import plural

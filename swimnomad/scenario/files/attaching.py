@@ -1,7 +1,5 @@
 """Adapts a scenario to a running cluster, and refuses what must not or cannot be done to it."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping
 from typing import Any
 

@@ -8,8 +8,6 @@ guard during the run covers what faults and other processes add.
 The costs are measured with `python -m bench large`.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads the `cluster` section, in which the product determines the names of the settings."""
 
-from __future__ import annotations
-
 import logging
 import os
 import re

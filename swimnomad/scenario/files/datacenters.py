@@ -4,8 +4,6 @@ Each datacenter has a LAN pool, and they meet only in the WAN pool. A run has on
 the timings of the one that its faults test.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.products.consul import LAN_ONLY

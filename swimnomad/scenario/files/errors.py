@@ -1,7 +1,5 @@
 """Collects the errors of an input file, so that one run reports all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Puts a running cluster in place of a scenario's own, for the simulator. This is `--like`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import yaml

@@ -4,8 +4,6 @@ This module parses the YAML into typed values. `validate.py` then checks whether
 together and on the chosen backend; its errors get their line numbers here.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import Counter

@@ -1,7 +1,5 @@
 """Takes the secrets out of a scenario that is saved, so that the file can be shared."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

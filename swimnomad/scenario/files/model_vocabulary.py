@@ -1,7 +1,5 @@
 """The subset of the scenario language that the model supports. Anything else is an error."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 
 import msgspec

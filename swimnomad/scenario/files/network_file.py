@@ -3,8 +3,6 @@
 Scenarios refer to them (`network: office.yaml`), `tune` reads them, and `measure` writes them.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 A scenario may come from a stranger and name any file, and errors end up in CI logs and bug reports.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator

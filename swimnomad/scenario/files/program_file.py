@@ -1,7 +1,5 @@
 """Resolves the file names in programs, and loads the files that hold a single program."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

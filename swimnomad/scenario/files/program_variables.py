@@ -1,7 +1,5 @@
 """Restores the variables that were masked in a saved scenario, from the file that has them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

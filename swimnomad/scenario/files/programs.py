@@ -1,7 +1,5 @@
 """Prepares a scenario for the programs that its nodes run."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -11,8 +11,6 @@ The type annotations of the scenario classes drive the conversion:
 YAML's own booleans and dates are ignored: a scalar stays text until a type asks for something else.
 """
 
-from __future__ import annotations
-
 import re
 import types
 import typing

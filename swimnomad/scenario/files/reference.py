@@ -3,8 +3,6 @@
 Run `python -m swimnomad.scenario.files.reference` to update both.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Changes the number of nodes in a scenario, and fits its targets to the new nodes."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Container, Iterable, Sequence
 from itertools import accumulate, count, islice, pairwise

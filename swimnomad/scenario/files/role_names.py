@@ -1,7 +1,5 @@
 """Lets `s3` stand for the third server and `c1` for the first client, as in the Compose cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -4,8 +4,6 @@ It is generated from the same annotations as the parser, and describes single va
 that involve several values are in `validate.py`. `reference.py` writes the schema to `docs/`.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import types

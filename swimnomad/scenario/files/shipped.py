@@ -4,8 +4,6 @@ A wheel has them inside the package, next to the JSON Schema. A checkout has the
 `pyproject.toml` maps one location to the other.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How much a scenario changes its cluster, as far as that is known before the run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from typing import NamedTuple

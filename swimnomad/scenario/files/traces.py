@@ -4,8 +4,6 @@ A loaded scenario holds the delays rather than the file name. It can therefore b
 process or to agents, or be written out again, without the trace file.
 """
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 

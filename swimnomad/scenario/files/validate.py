@@ -10,8 +10,6 @@ yield errors by dotted name, and the loader adds line numbers. They are applied 
 step can refer to nodes and IDs that an earlier step introduced.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property

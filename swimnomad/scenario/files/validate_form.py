@@ -5,8 +5,6 @@ step may have (`after`, `id`). Checks have the same shape. If an argument appear
 or such a key among the arguments, the error shows the correct form with the file's own values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import msgspec

@@ -1,7 +1,5 @@
 """Validation of the programs that nodes run, and of what a scenario asks of them."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Sequence

@@ -3,8 +3,6 @@
 `steps/raft_clusters.py` gives the reasons, and decides the cases that depend on the run.
 """
 
-from __future__ import annotations
-
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.base.survey import Survey

@@ -1,7 +1,5 @@
 """Adapts a scenario to the application that `--app` names."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import check_scenario

@@ -6,8 +6,6 @@ arguments use their short form where possible. `reading.py` describes the forms.
 Traces are written as lists of delays, so the output does not depend on other files.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Container
 from typing import Annotated, Any

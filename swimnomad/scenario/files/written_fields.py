@@ -4,8 +4,6 @@ Code that edits a file can then select values by their meaning. The name of a ke
 tag may be called `timeout`, and an event `node-3`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from copy import copy
 from typing import NamedTuple

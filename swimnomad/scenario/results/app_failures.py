@@ -1,7 +1,5 @@
 """The checks that every run of the user's own code has."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts

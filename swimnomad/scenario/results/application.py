@@ -1,7 +1,5 @@
 """What a summary says about the user's own code: its tests, exceptions and traffic."""
 
-from __future__ import annotations
-
 from swimnomad.base.prose import plural, some_names
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.results.executed import ObservedRun

@@ -1,7 +1,5 @@
 """The clauses of a summary on leaders, writes, and the delivery of messages."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence

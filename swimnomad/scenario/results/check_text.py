@@ -1,7 +1,5 @@
 """The lines with which every output states the result of a check."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.scenario.facts.events import CheckResult, Outcome

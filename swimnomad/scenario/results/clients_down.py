@@ -1,7 +1,5 @@
 """The clauses of a summary on Nomad's clients that were marked down."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from enum import IntEnum, auto

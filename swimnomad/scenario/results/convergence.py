@@ -1,7 +1,5 @@
 """Relates the convergence of the member lists to the change that it followed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The summary of a drill: what each fault cost, and which cost was the worst."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The figures and clauses on what gossip has carried: user events, queries and tags."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The inputs of a summary, and its sentence on what was run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Computes the figures of a result from a run's facts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.scenario.facts.events import CheckResult

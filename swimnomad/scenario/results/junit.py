@@ -1,7 +1,5 @@
 """The checks of a run as a JUnit test suite."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from swimnomad.base.junit import Case, Suite

@@ -1,7 +1,5 @@
 """The clauses of a summary on who was marked failed, and on how membership recovered."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import partial

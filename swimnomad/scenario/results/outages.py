@@ -1,7 +1,5 @@
 """Computes what an operator would see of a run: leaders, write outages and failed members."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left
 from collections.abc import Container, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The sentences about the outside members of a served cluster, for results and `cluster status`."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.base.prose import plural, times

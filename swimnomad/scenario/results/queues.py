@@ -1,7 +1,5 @@
 """The figures and clauses on the gossip queues."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.queues import LOAD_TIME_MIN, QUEUE_NAMES, Backlog

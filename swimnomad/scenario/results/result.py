@@ -1,7 +1,5 @@
 """The result of a run, which `run --json` writes as one JSON object."""
 
-from __future__ import annotations
-
 import builtins
 import math
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """What a result says about skipped idle time, and when to suggest skipping it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ It has three parts: a headline, a few labelled facts, and notes on what was run 
 writer yields clauses with their topics, and `topics.py` alone decides where they appear.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Formats a result for the terminal."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections import Counter

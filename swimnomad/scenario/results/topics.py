@@ -1,7 +1,5 @@
 """The topics of a summary's clauses: how important each one is, and where it appears."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from enum import IntEnum, auto
 

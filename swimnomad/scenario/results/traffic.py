@@ -1,7 +1,5 @@
 """What a summary says about the traffic of a run without faults, or with updates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.protocol.gossip_settings import gossip_settings

@@ -1,7 +1,5 @@
 """The figures and clauses on an application's gossip: its updates and its hash ring."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.base.prose import plural, some_names

@@ -1,7 +1,5 @@
 """Words the result of a check. The judges in `running` decide it."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.base.texts import printable

@@ -1,7 +1,5 @@
 """The log of the steps that were submitted to a run, and the scenario that repeats them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ timestamp shows that the previous state was complete, and how long it lasted. Ch
 on that interval, with its times, so they see every state and need no polling.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Runs a scenario with `drill: true`: injects one fault at a time, and measures its cost."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decides what the end of a run means for a check without a time limit."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.verdicts import with_remark
 from swimnomad.scenario.running.rest import Rest

@@ -3,8 +3,6 @@
 Programs need none of this, because each of their nodes is a process already.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import signal

@@ -3,8 +3,6 @@
 A judge reads no clock, so its result does not depend on when its inputs are processed.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from copy import copy

@@ -4,8 +4,6 @@ Such a check must get the result that it would have had in a scenario file. The 
 rewound, and the new check alone takes the inputs that it has missed.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from msgspec.structs import replace

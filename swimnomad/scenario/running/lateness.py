@@ -4,8 +4,6 @@ Steps run in order, so one that takes long delays the next. A fault that starts 
 fixed time, is then shorter than the one that the file describes.
 """
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Executes the steps that repeat something: `repeat`, `rolling`, and faults with `every`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

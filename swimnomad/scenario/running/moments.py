@@ -1,7 +1,5 @@
 """The inputs of a check, whose sequence is the same for every check of a run."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """Starts the cluster of a run, and waits for the conditions of `start: ready`."""
 
-from __future__ import annotations
-
 from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.events import ClusterReady

@@ -1,7 +1,5 @@
 """Samples the voters' states after each fault, while there is no leader and while clients write."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from swimnomad.protocol.cluster_events import LifeChanged, RunEvent

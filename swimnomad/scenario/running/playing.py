@@ -1,7 +1,5 @@
 """Plays a scenario file: submits its steps when they are due, and waits until they are over."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

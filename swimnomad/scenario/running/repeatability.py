@@ -1,7 +1,5 @@
 """Compares two runs with the same seed, and finds the first point at which they differ."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from dataclasses import dataclass, field

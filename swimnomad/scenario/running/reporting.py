@@ -1,7 +1,5 @@
 """Assembles the result of a run from its checks, its facts and its backend's counters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace

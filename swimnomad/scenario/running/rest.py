@@ -9,8 +9,6 @@ for as long as the slowest part needs. After that, it waits only for the unrest 
 None of this depends on the scenario's checks.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from functools import cached_property

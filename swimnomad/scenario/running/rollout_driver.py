@@ -1,7 +1,5 @@
 """Executes a `rollout` step as a series of plain steps, and measures the outage that it causes."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Awaitable, Callable, Sequence

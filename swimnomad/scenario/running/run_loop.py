@@ -5,8 +5,6 @@ tasks whose wait is over. It awaits none of them, so no step can delay the end o
 check. Extra turns change no verdict; see `checker.py`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

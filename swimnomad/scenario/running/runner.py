@@ -5,8 +5,6 @@ its `Checker` evaluates the checks, and its `StepLog` records the outcomes. `pla
 steps of a file, and `reporting.py` assembles the result.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Lets a run without `duration` continue until its cluster is at rest; see `rest.py`."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL

@@ -4,8 +4,6 @@ Stalls are a property of the network. No step ends them, and a node that is mark
 one counts as a false positive.
 """
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Records what the steps of a run have done, and reports it to the run's sinks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """Starts programs with `restart-after` again when they exit, as a service manager does."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.facts.applications import ProgramExited
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.step_context import StepContext

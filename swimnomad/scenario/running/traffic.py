@@ -6,8 +6,6 @@ backend has only the totals of its pool. If `broadcast` steps have sent updates 
 that time counts, because the wait for the last deliveries would dilute it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.protocol.gossip_settings import gossip_settings

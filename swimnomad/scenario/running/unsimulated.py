@@ -1,7 +1,5 @@
 """Withholds the verdicts and figures that depend on something that was not simulated."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.products.program import OWN_AGENT

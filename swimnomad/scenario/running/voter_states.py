@@ -1,7 +1,5 @@
 """Explains an outage from the states of a region's voters at one moment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.prose import listed, natural_order, plural, some_names

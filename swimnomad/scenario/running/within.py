@@ -4,8 +4,6 @@ A cluster still looks healthy just after a fault. So a check that passes is watc
 must have had its effect, and a check that misses its limit is watched to say by how much.
 """
 
-from __future__ import annotations
-
 import math
 from typing import ClassVar
 

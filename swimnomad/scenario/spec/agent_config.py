@@ -1,7 +1,5 @@
 """The configuration file of a scenario's agents."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import asdict, replace

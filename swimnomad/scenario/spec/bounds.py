@@ -13,8 +13,6 @@ therefore match gossip within the sum of:
 Source: nomad leader.go, autopilot.go.
 """
 
-from __future__ import annotations
-
 from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.protocol.raft.config import election_time_max, timings
 from swimnomad.protocol.serf.bounds import ConvergenceBound

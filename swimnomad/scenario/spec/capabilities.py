@@ -4,8 +4,6 @@ Which steps and checks a backend supports follows from the methods of its class;
 table has the other facts, so that they can be read without importing NumPy or trio.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pkgutil import resolve_name
 

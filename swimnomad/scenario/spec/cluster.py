@@ -1,7 +1,5 @@
 """The cluster of a scenario, and the settings of its nodes. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Assigns the nodes of a cluster to its named groups."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import chain, islice, zip_longest

@@ -1,7 +1,5 @@
 """What a scenario starts from: its cluster and network, their adaptation, or a running cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

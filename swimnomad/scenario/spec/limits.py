@@ -1,7 +1,5 @@
 """The limits on the nodes that a run has at once, whether it begins with them or adds them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The network of a scenario. Durations are in seconds, rates from 0 to 1."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """What the members of a cluster carry besides membership: long names, tags, metadata and state."""
 
-from __future__ import annotations
-
 import base64
 import random
 from collections.abc import Mapping

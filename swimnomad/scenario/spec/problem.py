@@ -1,7 +1,5 @@
 """Validation errors, and the keys by which scenario files name fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 

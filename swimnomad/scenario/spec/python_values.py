@@ -1,7 +1,5 @@
 """Converts the scalar arguments of the Python API to the syntax of scenario files."""
 
-from __future__ import annotations
-
 import os
 from datetime import timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Field types that have their own syntax in scenario files, and limits on cluster size."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 Duration = Annotated[float, "duration"]

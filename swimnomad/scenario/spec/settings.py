@@ -1,7 +1,5 @@
 """The settings of `overrides`, and how they are applied to agents."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Finds the targets in steps, checks and links. A field has targets if its type says so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Any, get_args, get_origin, get_type_hints

@@ -7,8 +7,6 @@ resolved only when a step begins: `leader`, `follower`, `leader eu` (of one regi
 leader`, `of crash` (the nodes that the step `crash` acted on), `not of crash` (all others).
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Container, Iterable, Mapping, Sequence

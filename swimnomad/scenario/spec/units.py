@@ -1,7 +1,5 @@
 """Parsing and formatting of quantities in scenario files, such as `200ms`, `5s` and `10%`."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 

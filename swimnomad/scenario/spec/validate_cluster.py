@@ -4,8 +4,6 @@ A label (memberlist's packet label) separates clusters that can reach each other
 every packet and connection whose label differs from its own.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Validation of `cluster.groups`."""
 
-from __future__ import annotations
-
 from swimnomad.base.suggestions import choices
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeGroup, ScenarioCluster

@@ -1,7 +1,5 @@
 """Validation of the names of nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.protocol.swim.config import NAME_BYTES_MAX

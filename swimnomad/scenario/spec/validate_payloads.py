@@ -1,7 +1,5 @@
 """Validation of what members carry: names, tags, metadata, state, a ring and updates."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.user_events import why_too_large

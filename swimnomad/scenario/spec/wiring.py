@@ -5,8 +5,6 @@ Properties that it omits are inherited from the next wider rule: two nodes, a no
 regions, the whole network. Two rules of the same width must not contradict each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import cycle, islice
 from typing import Literal

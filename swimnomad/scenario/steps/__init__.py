@@ -3,8 +3,6 @@
 Start with `nodes.py`. To add a step, add a class to one of these modules.
 """
 
-from __future__ import annotations
-
 from swimnomad.scenario.steps import (
     boots,
     broadcast,

@@ -1,7 +1,5 @@
 """Steps that start processes, with the same settings as before or with changed ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 

@@ -1,7 +1,5 @@
 """The step that sends an application's updates."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """Steps that affect links: partitions, and lost, delayed, duplicated or corrupted packets."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from itertools import chain, filterfalse

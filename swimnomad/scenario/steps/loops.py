@@ -1,7 +1,5 @@
 """Steps that run other steps several times. The runner executes them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import ClassVar
 

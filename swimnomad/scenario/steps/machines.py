@@ -1,7 +1,5 @@
 """Steps that affect a node's machine: CPU starvation, clock skew and disk faults."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Steps that stop and pause processes, and that change membership."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import cache, partial

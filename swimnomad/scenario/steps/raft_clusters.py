@@ -6,8 +6,6 @@ Raft clusters with the same label as one. `files/validate_raft_clusters.py` find
 are certain before the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from swimnomad.base.prose import some_names

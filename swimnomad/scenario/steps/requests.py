@@ -1,7 +1,5 @@
 """Steps that send requests to the cluster: events, queries, keys, writes, junk."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from functools import partial

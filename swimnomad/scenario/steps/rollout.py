@@ -1,7 +1,5 @@
 """The step that restarts nodes as an orchestrator does. `rollout_driver.py` executes it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import ClassVar, Literal

@@ -1,7 +1,5 @@
 """Steps that wait for Raft's events, act as an operator of servers, and require their recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import ClassVar, Literal, Protocol, runtime_checkable

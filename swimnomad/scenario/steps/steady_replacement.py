@@ -1,7 +1,5 @@
 """Schedules the replacements of a `replace` step that has a `rate`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

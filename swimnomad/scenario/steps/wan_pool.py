@@ -6,8 +6,6 @@ pool, in which any node could otherwise remove any other.
 Source: consul v1.11.0, agent/agent.go, ForceLeave and ForceLeaveWAN.
 """
 
-from __future__ import annotations
-
 from swimnomad.scenario.steps.base.step_context import StepContext
 
 

@@ -2,8 +2,6 @@
 # fmt: off
 # ruff: noqa
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict, Unpack

@@ -1,7 +1,5 @@
 """A separate call stack, on which a main thread can wait in a blocking call while others run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from greenlet import getcurrent, greenlet

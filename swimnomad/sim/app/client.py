@@ -1,7 +1,5 @@
 """A process outside the cluster, which makes blocking calls on behalf of a test."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import deque

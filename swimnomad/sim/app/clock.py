@@ -1,7 +1,5 @@
 """The clocks of a process."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass, field
 from types import CodeType

@@ -1,7 +1,5 @@
 """Keeps C extensions off the real network, on Linux. The hooks reach only Python code."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -8,8 +8,6 @@ a thread pool.
 
 # mypy: disable-error-code="attr-defined"
 
-from __future__ import annotations
-
 import asyncio
 import math
 import weakref

@@ -1,7 +1,5 @@
 """Distinguishes the user's own code from the standard library and installed packages."""
 
-from __future__ import annotations
-
 import os
 import site
 import sysconfig

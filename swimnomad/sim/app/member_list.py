@@ -1,7 +1,5 @@
 """Reads the member list of an application that has its own membership protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Literal, get_args
 

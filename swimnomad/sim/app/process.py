@@ -1,7 +1,5 @@
 """A simulated process: the state that an operating system keeps for it, and its turns."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from abc import ABC, abstractmethod

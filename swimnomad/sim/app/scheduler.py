@@ -9,8 +9,6 @@ turn, the process's clock runs ahead of the simulator's by at most `QUANTUM`. Ca
 block, such as reading a clock, are free until a thread makes many of them without a step.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import math

@@ -1,7 +1,5 @@
 """The signal handlers of a process. Those of the simulator's own process are never touched."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Describes the errors of a process, including those that did not unwind its stack."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

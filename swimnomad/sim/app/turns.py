@@ -1,7 +1,5 @@
 """What the simulator and a process exchange, besides the messages of sockets."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

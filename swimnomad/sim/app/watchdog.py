@@ -1,7 +1,5 @@
 """Interrupts application code that never gives control back to the simulator."""
 
-from __future__ import annotations
-
 import _thread
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """What the application of a modelled pool does: its updates, its hash ring and its rejoins."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Literal

@@ -1,7 +1,5 @@
 """The array types with which callers read the model."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

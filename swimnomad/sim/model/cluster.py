@@ -7,8 +7,6 @@ nothing is fitted to measurements.
 `docs/explanation/scale.md` lists what is not modelled and compares it with the exact simulator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 

@@ -9,8 +9,6 @@ The cache is therefore a ZIP archive, whose checksums are verified while it is u
 temporary directory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

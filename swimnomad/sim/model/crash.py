@@ -1,7 +1,5 @@
 """The basic experiment: crash one member and run until all others have marked it failed."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Reads the member lists of a modelled pool, many entries at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The rows of the model's log, as columns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Arrays whose memory comes directly from the operating system, and can be returned in parts."""
 
-from __future__ import annotations
-
 import math
 import mmap
 import sys

@@ -4,8 +4,6 @@ Every member is in a region, and every pair of regions has a link with a latency
 Faults apply on top of that.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Answers the questions of `sim/gossip_rest.py` from the tables of a modelled pool."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterator
 

@@ -3,8 +3,6 @@
 Every limit and timeout is computed by the protocol core's own functions.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from functools import cache, lru_cache, partial

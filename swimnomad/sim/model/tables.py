@@ -1,7 +1,5 @@
 """Allocates the tables of a `Pool`, and enlarges them before the loops run out of space."""
 
-from __future__ import annotations
-
 import ctypes
 import math
 from collections.abc import Callable

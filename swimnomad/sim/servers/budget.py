@@ -4,8 +4,6 @@ The promise is in docs/explanation/server-design.md. The invariants are checked 
 only says whether a violation is a bug.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import combinations

@@ -13,8 +13,6 @@ If a process dies during a write, the kernel may or may not complete it. Faults 
     slow            every write takes longer, or never completes
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, assert_never

@@ -4,8 +4,6 @@ They are those of `nomad/requests/nodes.py` without its validation, and with cal
 coroutines. The leader's timers are the same code as on a live server.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

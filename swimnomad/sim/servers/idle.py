@@ -5,8 +5,6 @@ at one time has the same distribution as at any later time. It can therefore be 
 fault, once the timers have forgotten the last change. Timers with a fixed period keep their phase.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 

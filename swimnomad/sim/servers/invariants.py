@@ -20,8 +20,6 @@ Entry 1 is exempt from the comparisons, since each server that bootstraps writes
 says whether a run's faults were too severe for an invariant to apply.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

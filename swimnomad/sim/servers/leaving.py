@@ -1,7 +1,5 @@
 """The graceful leave procedure for simulated servers, with the live server's coroutine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any

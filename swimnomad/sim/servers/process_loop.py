@@ -6,8 +6,6 @@ election even though its leader never went silent. A starved process handles its
 with a delay.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Hashable, Mapping

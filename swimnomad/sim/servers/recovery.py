@@ -1,7 +1,5 @@
 """Decides whether the servers of a region have recovered."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.nomad.server_core.identity import migrated_peers

@@ -1,7 +1,5 @@
 """The Raft servers of a simulated cluster, with their disks and observers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import lru_cache, partial

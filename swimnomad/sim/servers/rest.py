@@ -1,7 +1,5 @@
 """Whether the Raft servers of a world can still change anything."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL

@@ -4,8 +4,6 @@ It runs the same cores as a live server, in virtual time. A `SimServer` lasts as
 process; durable state is on its `Disk`.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Callable, Iterable, Sequence

@@ -7,8 +7,6 @@ Source: hashicorp/nomad, client/rpc.go, RPC; helper/pool/pool.go, RPC. hashicorp
 keepalive.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

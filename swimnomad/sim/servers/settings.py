@@ -1,7 +1,5 @@
 """Raft settings and server IDs for simulated servers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Raft storage on a simulated disk, and an applier that checks the invariants."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial

@@ -6,8 +6,6 @@ would on a live server (`raft.lanes`). Messages are not encoded: a `Frame` has t
 encoded length and carries the message object itself.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections import deque

@@ -18,8 +18,6 @@ Source: hashicorp/raft v1.7.3, replication.go, heartbeat; raft.go, processHeartb
 dispatchLogs, appendEntries, requestVote.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -3,8 +3,6 @@
 A `Wait` starts an action in the simulated world, whose completion callback resumes the coroutine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any

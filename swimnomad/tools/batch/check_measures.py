@@ -1,7 +1,5 @@
 """The measures that show how close a run came to failing a check."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.tools.batch import measures

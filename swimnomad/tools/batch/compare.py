@@ -20,8 +20,6 @@ A difference that recurs with another seed is a bug in the simulator or the agen
 than widening a tolerance.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence

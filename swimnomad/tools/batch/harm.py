@@ -5,8 +5,6 @@ decides only between samples that are equal in all worse ones. `COSTS` have no s
 is better than another only if it is worse in none of them.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Runs are independent, so their results depend on neither the engine nor the execution order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from functools import partial

@@ -7,8 +7,6 @@ Times and rates use the median over runs. Counts and sums of rare events use the
 median is often 0. The methods are in `statistics.py`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Whether a rollout was safe, unsafe or unknown, for `run --seeds` and `tune`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.base.prose import all_of, plural

@@ -1,7 +1,5 @@
 """Summary text for a batch of runs, shared by the terminal output and the overview page."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from swimnomad.base.prose import plural

@@ -1,7 +1,5 @@
 """The values of the measures in a set of runs, which every summary is written from."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -24,8 +24,6 @@ Statistical Methods in Cancer Research II, §2.3 (Byar); P. McCullagh, J. A. Nel
 Linear Models, §6.2 (overdispersion).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import cache, lru_cache

@@ -4,8 +4,6 @@ memberlist sends one request and at most one answer on each connection. dskit's 
 connection with a byte that announces either such a request or a packet.
 """
 
-from __future__ import annotations
-
 import heapq
 from contextlib import suppress
 from typing import Final

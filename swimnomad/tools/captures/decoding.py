@@ -1,7 +1,5 @@
 """Decodes captured gossip with the user's keys, and says why it cannot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ The simulator has no TCP segments, only requests and answers. Each is written li
 as data on a SYN or a SYN-ACK, so that the file has no packet that the run did not send.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -6,8 +6,6 @@ and clock to all interfaces, and reject a comment that is not UTF-8.
 Source: the IETF drafts draft-ietf-opsawg-pcap and draft-ietf-opsawg-pcapng.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from io import BufferedReader

@@ -1,7 +1,5 @@
 """Learns from the messages in a capture which member has which address."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from swimnomad.base.names import Address, address_at, is_loopback

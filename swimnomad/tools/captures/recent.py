@@ -1,7 +1,5 @@
 """A table that forgets, so that reading a capture of any size takes bounded memory."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

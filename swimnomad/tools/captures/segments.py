@@ -7,8 +7,6 @@ Source: RFC 791 (IPv4), RFC 8200 (IPv6), RFC 768 (UDP), RFC 9293 (TCP), RFC 7348
 (Geneve), and RFC 2003 and RFC 2473 (IP-in-IP).
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections import Counter

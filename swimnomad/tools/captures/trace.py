@@ -4,8 +4,6 @@ The trace lags behind the capture. A TCP message can thus be listed at the time 
 and a packet can use the names that later packets reveal.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

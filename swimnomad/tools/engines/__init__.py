@@ -3,8 +3,6 @@
 Start with the `Engine` protocol in `engine.py`. `open_engine` selects an implementation.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Connect to a Dask cluster and check that it is usable before submitting any jobs."""
 
-from __future__ import annotations
-
 import logging
 import re
 import socket

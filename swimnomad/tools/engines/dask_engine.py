@@ -8,8 +8,6 @@ all four may merely have shared a worker with the faulty one. Its jobs are there
 one with nothing else running, and the job that still kills its workers is reported.
 """
 
-from __future__ import annotations
-
 import math
 import pickle
 import time

@@ -1,7 +1,5 @@
 """Checks that the workers of a Dask cluster have the memory and the compiler for some runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

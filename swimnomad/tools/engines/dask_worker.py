@@ -3,8 +3,6 @@
 Jobs and results are pickled here, so that the Dask scheduler only handles opaque bytes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import pickle

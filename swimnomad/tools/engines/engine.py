@@ -4,8 +4,6 @@ Jobs are independent, so the engine and its number of workers affect only the or
 arrive, never the results themselves.
 """
 
-from __future__ import annotations
-
 import pickle
 import traceback
 from collections.abc import Callable, Generator, Iterable

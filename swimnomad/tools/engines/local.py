@@ -3,8 +3,6 @@
 The standard library's pools are not used because Ctrl-C must stop a long job immediately.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress

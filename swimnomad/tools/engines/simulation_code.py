@@ -1,7 +1,5 @@
 """Fingerprint the simulator's source, so that results from different code are never mixed."""
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 from pathlib import Path

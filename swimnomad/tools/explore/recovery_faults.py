@@ -1,7 +1,5 @@
 """Generate single faults for servers. `recovery_schedules` decides when they happen."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ operator would. The simulator notices the runs that lose their quorum neverthele
 A step may find its node in the wrong state, since faults follow Raft's events. The run continues.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 

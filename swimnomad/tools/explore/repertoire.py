@@ -1,7 +1,5 @@
 """Decides which faults apply to a cluster, from its definition and from a run without faults."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from swimnomad.base.names import Value

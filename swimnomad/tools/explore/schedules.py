@@ -8,8 +8,6 @@ A schedule ends by healing links, clocks, and slow or paused nodes; dead nodes s
 cluster is then expected to converge.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Mapping

@@ -9,8 +9,6 @@ One bug usually violates the same invariant in many runs, so only the first of t
 the rest are counted. Safety violations are listed before failures to converge.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections import Counter

@@ -10,8 +10,6 @@ do that, so the schedules are biased in three ways:
 - The first fault of an *aimed* run strikes next to a message of the baseline run.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ the same seed.
 Steps are dropped by delta debugging (Zeller and Hildebrandt, TSE 2002).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from itertools import pairwise

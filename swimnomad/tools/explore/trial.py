@@ -1,7 +1,5 @@
 """Run one fault schedule and report the first invariant that it violates."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Says what a search has shown: what it checked, what it injected, and what remains unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural

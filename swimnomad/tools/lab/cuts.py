@@ -1,7 +1,5 @@
 """Summarizes the links that are cut as groups of nodes, and the cuts between those groups."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import combinations_with_replacement
 

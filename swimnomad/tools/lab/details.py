@@ -1,7 +1,5 @@
 """The details panel for a node: its member list, suspicions, health score and log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import msgspec

@@ -5,8 +5,6 @@ The server listens on loopback, where any local user and any web page in a brows
 URL keeps out other users.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import secrets
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ for, they may be false, and the next pause point may never come. The lesson is t
 that change is undone.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from dataclasses import dataclass

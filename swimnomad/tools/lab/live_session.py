@@ -7,8 +7,6 @@ An attached cluster is only watched, so that other runs can use it. The session 
 action, and releases it when none of its own faults is left.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The HTTP ports of the lab's simulated nodes. Each opens when its node is first selected."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 

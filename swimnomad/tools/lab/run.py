@@ -1,7 +1,5 @@
 """Run a lab session together with its HTTP server."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Save a lab session as a scenario file with passing checks."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

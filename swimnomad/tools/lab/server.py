@@ -1,7 +1,5 @@
 """The lab's HTTP server: static files, the event stream and the control API."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import cache, partial
 from pathlib import Path

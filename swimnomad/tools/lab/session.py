@@ -1,7 +1,5 @@
 """The state that all browser tabs share: the cluster, its speed and the undo history."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import deque
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """Describe the available steps and editable settings for the lab's page."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import types

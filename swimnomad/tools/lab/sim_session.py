@@ -1,7 +1,5 @@
 """A lab session on the simulator, with adjustable speed, rewind and replay."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -1,7 +1,5 @@
 """An interactive simulated cluster that advances on demand and can be replayed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

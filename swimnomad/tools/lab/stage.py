@@ -4,8 +4,6 @@ Actions are ordinary scenario steps, executed by the scenario runner, and events
 record lines. A session can therefore be saved as a scenario file that reproduces it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Track what each browser tab has received, and stream the updates to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

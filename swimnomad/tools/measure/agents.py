@@ -4,8 +4,6 @@ The distance between two coordinates estimates the typical round-trip time, even
 never probed each other. Coordinates carry no information about packet loss or jitter.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import combinations

@@ -4,8 +4,6 @@ A handshake takes one full round trip regardless of the capture point, which giv
 Retransmissions give the loss rate.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Read the network coordinates of Consul's `/v1/coordinate/nodes` and `/datacenters`."""
 
-from __future__ import annotations
-
 import httpx
 import msgspec
 

@@ -1,7 +1,5 @@
 """Detect the format of measurement files, and derive network descriptions from them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

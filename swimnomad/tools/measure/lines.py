@@ -1,7 +1,5 @@
 """Stream the lines of a measurement file, in any encoding that a shell or console saves."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext

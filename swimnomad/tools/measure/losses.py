@@ -4,8 +4,6 @@ A stall is a period in which no packets got through. It shows as a gap too long 
 or as replies that arrive seconds late and all at once.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence

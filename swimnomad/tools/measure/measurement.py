@@ -1,7 +1,5 @@
 """Partial network descriptions from individual sources, and how to merge them."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import Counter

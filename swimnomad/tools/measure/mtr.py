@@ -3,8 +3,6 @@
 Only the last hop counts: routers on the way limit their ICMP replies, which looks like loss.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

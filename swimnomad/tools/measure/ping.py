@@ -8,8 +8,6 @@ The patterns rely on punctuation and field names, which translations keep. A fil
 runs, and runs to different targets may be interleaved.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterable

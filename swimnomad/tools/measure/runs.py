@@ -1,7 +1,5 @@
 """Track the sequence numbers of one run of ping, without storing every reply."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 

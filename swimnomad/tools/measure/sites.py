@@ -1,7 +1,5 @@
 """Cluster nodes into sites by their pairwise round-trip times."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Timestamps before the lines of a log: from `ping -D`, fping, `ts`, `date`, syslog, PowerShell."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import date

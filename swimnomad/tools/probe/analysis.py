@@ -1,7 +1,5 @@
 """Turn a survey into findings about the cluster, and notes about this machine's own view."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Probe a cluster that `--attach` has found: each of its gossip pools, from inside its network."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

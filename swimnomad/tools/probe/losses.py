@@ -1,7 +1,5 @@
 """Tell stalls and packet loss from chance."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Send pings at a limited rate, and match the replies. No other packet is ever sent."""
 
-from __future__ import annotations
-
 import secrets
 import socket
 import time

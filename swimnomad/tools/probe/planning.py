@@ -1,7 +1,5 @@
 """Decide which addresses may be contacted, and which links are tested. There is no I/O here."""
 
-from __future__ import annotations
-
 import ipaddress
 import random
 from collections.abc import Sequence

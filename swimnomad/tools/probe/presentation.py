@@ -1,7 +1,5 @@
 """The sentences, tables and matrix that the terminal and the report share, and the report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Run the tests against a live cluster, and record what is observed."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

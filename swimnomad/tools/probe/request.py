@@ -1,7 +1,5 @@
 """Validate what to probe, and fill in what is missing from the product's configuration."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

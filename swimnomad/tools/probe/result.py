@@ -1,7 +1,5 @@
 """The function behind `swimnomad probe`, and its result."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Write a probed cluster as a scenario."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product

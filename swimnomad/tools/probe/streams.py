@@ -1,7 +1,5 @@
 """Requests over TCP: read a member list, or find out what else answers at an address."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

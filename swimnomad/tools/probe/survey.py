@@ -1,7 +1,5 @@
 """What `probe` observed. Times are seconds since the Unix epoch; names are printable."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import takewhile
 from typing import Final, Literal

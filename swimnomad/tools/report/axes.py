@@ -1,7 +1,5 @@
 """The axes of all static charts: round ticks, the scale to pixels, the grid and the labels."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple

@@ -4,8 +4,6 @@ They come from the run's result. A record may have none, or one of an earlier re
 fields. What the result lacks is derived from the lines if they can tell, and is otherwise omitted.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import get_args

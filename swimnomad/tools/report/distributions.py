@@ -4,8 +4,6 @@ Failure events within a run are correlated, because they depend on the same susp
 therefore contributes one value, as in the terminal summary.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass

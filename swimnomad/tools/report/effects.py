@@ -1,7 +1,5 @@
 """What each fault of a recorded run caused, and how long the member lists took to recover."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Sequence

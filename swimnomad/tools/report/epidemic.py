@@ -1,7 +1,5 @@
 """The epidemic chart: the fraction of nodes that know of an event or a failure, against time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from xml.etree.ElementTree import Element, tostring

@@ -1,7 +1,5 @@
 """A chart with a few lines, drawn as static SVG."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """Records a running cluster, including the faults that other commands inject."""
 
-from __future__ import annotations
-
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Build HTML and SVG as element trees, so that untrusted text is always escaped."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, tostring

@@ -4,8 +4,6 @@ The page is built from results alone and needs no JavaScript. It shows a square 
 histograms of durations, the checks, and links to the reports of notable runs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass

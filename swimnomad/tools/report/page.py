@@ -5,8 +5,6 @@ load JavaScript modules from `file:` URLs, so the modules are bundled into one s
 own scope.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """The report of a run on the model, which charts the whole pool instead of each node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

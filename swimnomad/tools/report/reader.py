@@ -1,7 +1,5 @@
 """Read record files, including truncated ones."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A record is a JSON Lines file: a header object, one array `[time, kind, …]` pe
 object with the result. See `docs/reference/records.md`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from operator import attrgetter
 from typing import Any, ClassVar, Literal

@@ -1,7 +1,5 @@
 """Convert the events of a run into record lines and write them to a file."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 Member lists pass through `Facts`, so that detections and flaps follow the same rules as in a run.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

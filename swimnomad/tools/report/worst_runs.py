@@ -4,8 +4,6 @@ Runs are selected as results arrive, so that all other records can be deleted im
 selection does not depend on the order of arrival.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import Counter
 from collections.abc import Callable, Mapping

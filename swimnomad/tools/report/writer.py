@@ -1,7 +1,5 @@
 """Write a record incrementally, so that a killed run loses only its most recent events."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from time import monotonic  # noqa: TID251 - affects only when lines are flushed, not their content
 

@@ -1,7 +1,5 @@
 """The process of `cluster up --on sim`. `clusters/places/local/simulated.py` controls it."""
 
-from __future__ import annotations
-
 import gc
 import secrets
 import signal

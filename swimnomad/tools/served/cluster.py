@@ -1,7 +1,5 @@
 """A simulated cluster that follows a real clock, and whose nodes have real ports."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, closing

@@ -1,7 +1,5 @@
 """Confines an exception in a node's code to that node, as a process of its own would."""
 
-from __future__ import annotations
-
 import traceback
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What a local cluster consists of: the `cluster` and `network` of a scenario, without steps."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Charts for a sweep: a line chart for one setting, and heat maps for two or more."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Summarize the results of a sweep in a few sentences, in the order of `HARMS`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

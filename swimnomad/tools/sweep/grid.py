@@ -4,8 +4,6 @@ Values are substituted into the file's YAML tree before it is loaded, so they ha
 and validation as values in the file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy

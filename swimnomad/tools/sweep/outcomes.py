@@ -1,7 +1,5 @@
 """Collect the results of a sweep and summarize them in a table."""
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections import defaultdict

@@ -4,8 +4,6 @@ The page is a single file without JavaScript. It contains the conclusion, a trad
 for each measure that is not always zero, and a table that links to each combination's slowest run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from math import prod
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Rerun the slowest run of each combination with recording, and write a report for it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Mapping
 from contextlib import closing, suppress

@@ -4,8 +4,6 @@ The key is a digest of the loaded scenario, the seed and the simulator's source 
 or renaming a scenario file keeps its results valid, while changing the code invalidates them.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import sqlite3

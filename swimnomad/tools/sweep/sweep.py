@@ -1,7 +1,5 @@
 """Schedule and execute the runs of a sweep."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing

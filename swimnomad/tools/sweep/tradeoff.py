@@ -1,7 +1,5 @@
 """The trade-off chart of `sweep` and `tune`: a scatter plot of two competing measures."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

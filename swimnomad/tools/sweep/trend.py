@@ -3,8 +3,6 @@
 A rise, a fall, a peak or a low is stated only if the runs confirm it, paired by seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.tools.batch import measures

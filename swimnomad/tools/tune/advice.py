@@ -1,7 +1,5 @@
 """The result of a search: the recommended settings, their figures and the limits of those."""
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

@@ -5,8 +5,6 @@ and detects a crash later, so a flap rules out the rungs below it, and slow dete
 Each ladder is bisected, but only where it could still beat the best settings so far.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Collection, Iterator, Mapping

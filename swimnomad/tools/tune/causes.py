@@ -12,8 +12,6 @@ Long stalls and bursts are rare but matter most, so their lengths are stratified
 ten times rarer than the previous one, with separate trials.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator

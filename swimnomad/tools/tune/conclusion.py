@@ -1,7 +1,5 @@
 """The first sentences of an answer: what to do, its price, and the margin that is left."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping

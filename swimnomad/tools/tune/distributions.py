@@ -1,7 +1,5 @@
 """Quantiles of the delays and stall durations in a network description."""
 
-from __future__ import annotations
-
 import math
 import random
 from functools import cache

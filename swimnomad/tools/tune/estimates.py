@@ -5,8 +5,6 @@ are never shown. `suspicion_rate` and `missed_refutation` are factors of the rep
 they err on the high side.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

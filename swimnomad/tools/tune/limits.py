@@ -1,7 +1,5 @@
 """Analytical limits that rule out impossible targets before any simulation runs."""
 
-from __future__ import annotations
-
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.tools.tune.candidates import PROBE_INTERVALS, SUSPICION_MULTS

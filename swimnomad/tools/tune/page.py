@@ -1,7 +1,5 @@
 """Render the answer of `tune` as a self-contained HTML report that needs no JavaScript."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element

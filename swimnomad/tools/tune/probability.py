@@ -17,8 +17,6 @@ callers must label it as extrapolated. Only counting is used if the event occurr
 out, because then only luck prevented the event.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

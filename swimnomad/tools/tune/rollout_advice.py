@@ -1,7 +1,5 @@
 """The answer of `tune` for a rollout, in the user's terms: commands and configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import reduce
 from typing import Any

@@ -8,8 +8,6 @@ The outage does not fall steadily with the pause, so every pause is tried in tur
 dropped at its first unsafe run, or after a few runs if it cannot replace the best one so far.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing

@@ -4,8 +4,6 @@ That is the user's scenario, if there is one. Otherwise it is a stall, if the ne
 followed by crashes. `saved_scenarios` adds a check for each target that the change meets.
 """
 
-from __future__ import annotations
-
 import math
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The measurements of one set of timings, and the figures that follow from them."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from dataclasses import dataclass, field

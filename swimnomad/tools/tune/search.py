@@ -7,8 +7,6 @@ in batches whose sizes depend only on earlier results, so the outcome depends on
 the number of workers, unless the time limit is reached.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence

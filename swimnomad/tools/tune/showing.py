@@ -1,7 +1,5 @@
 """Format the results and progress of a search as text."""
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.base.durations import duration_text

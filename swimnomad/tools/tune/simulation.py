@@ -1,7 +1,5 @@
 """Runs one trial in a worker, and stops it as soon as its outcome is known."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import random

@@ -4,8 +4,6 @@ Values come from a YAML file and from command-line options, which take precedenc
 the scenario file reader, so that error messages are consistent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path

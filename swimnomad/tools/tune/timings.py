@@ -1,7 +1,5 @@
 """The settings that `tune` varies, and the protocol quantities that follow from them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Any, Self

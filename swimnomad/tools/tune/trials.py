@@ -5,8 +5,6 @@ square of the cluster size. Above `STORM_MEMBERS_MAX`, such trials use a smaller
 timeouts of the full one, unless the user asks for `sim`.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The entry point of `tune`, for the command line and for Python."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from time import monotonic  # noqa: TID251 - only for the time limit
 

@@ -1,7 +1,5 @@
 """`--junit` of `run` and `explore`, as junitparser reads it, and `Result.assert_passed`."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

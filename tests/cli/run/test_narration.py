@@ -1,7 +1,5 @@
 """Events printed during a run: `run --narrate`, and the scenario of `swimnomad demo`."""
 
-from __future__ import annotations
-
 import io
 import re
 import statistics

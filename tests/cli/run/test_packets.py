@@ -1,7 +1,5 @@
 """`run --packets` and `replay --packets`: the decoded trace of a simulated run."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """`swimnomad run`: outputs, exit status, seeds and usage errors."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

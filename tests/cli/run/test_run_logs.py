@@ -1,7 +1,5 @@
 """`swimnomad run --logs`: the logs of simulated nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

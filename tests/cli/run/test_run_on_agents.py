@@ -1,7 +1,5 @@
 """`swimnomad run` on real agents: progress output and saved files."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """`swimnomad run --skip-idle`."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """How the commands show and count runs whose outcome is unknown."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

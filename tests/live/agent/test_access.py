@@ -1,7 +1,5 @@
 """Client agents enforce their servers' ACL tokens, even during an outage (loopback sockets)."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Agent lifecycle, with one or several agents in a single event loop."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket

@@ -1,7 +1,5 @@
 """Hostile input is counted, its logging is rate-limited, and the agent keeps serving others."""
 
-from __future__ import annotations
-
 import random
 import socket
 

@@ -1,7 +1,5 @@
 """Measuring how long the CPU was saturated."""
 
-from __future__ import annotations
-
 from collections import namedtuple
 
 import psutil

@@ -1,7 +1,5 @@
 """Expiry warnings for an agent's own certificates."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from pathlib import Path
 

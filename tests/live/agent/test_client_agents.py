@@ -1,7 +1,5 @@
 """Client registration, heartbeats, failover and reverse RPC with live servers on loopback."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The client node driver, against scripted servers."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import stat

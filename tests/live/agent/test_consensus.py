@@ -1,7 +1,5 @@
 """Raft on live servers: leadership, write outcomes, and slow or failing disks."""
 
-from __future__ import annotations
-
 import socket
 from functools import partial
 from pathlib import Path

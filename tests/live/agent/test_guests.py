@@ -1,7 +1,5 @@
 """Guests: live servers in a real Nomad region, whose leader must not add them to Raft."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

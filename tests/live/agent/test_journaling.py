@@ -1,7 +1,5 @@
 """Recording and replaying the journals of live agents."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Live servers measure gossip ticks and the time since each voter's last contact."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Resolving configured host names at startup, with a fake resolver."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Raft peer admission: unknown servers, other programs, copied disks and changed addresses."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A restarted server waits for its previous process to exit."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The agent process: output, signal handling and exit status."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

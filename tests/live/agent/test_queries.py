@@ -1,7 +1,5 @@
 """Queries and keyring operations on live agents."""
 
-from __future__ import annotations
-
 import base64
 import json
 from functools import partial

@@ -1,7 +1,5 @@
 """Server agents on loopback: bootstrap, election, peer changes and restart."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path

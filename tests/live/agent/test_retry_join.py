@@ -1,7 +1,5 @@
 """Joining by a DNS name that resolves to several servers, as in Kubernetes or Consul."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Agent services used by the facade: log monitors, host data and concurrent calls."""
 
-from __future__ import annotations
-
 import os
 from functools import partial
 

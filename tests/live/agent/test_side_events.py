@@ -1,7 +1,5 @@
 """Events that an agent publishes in addition to gossip core events."""
 
-from __future__ import annotations
-
 import random
 
 from swimnomad.base.names import Address, Value

@@ -1,7 +1,5 @@
 """Waiting for the replicated state to change, under virtual time."""
 
-from __future__ import annotations
-
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 

@@ -1,7 +1,5 @@
 """Agents accept the address formats found in Nomad configuration files."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Two regions on loopback that replicate ACL policies and global tokens."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

@@ -1,7 +1,5 @@
 """Clusters of real processes; each test stops every process that it starts."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

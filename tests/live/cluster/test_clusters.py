@@ -1,7 +1,5 @@
 """Finding clusters by their state directories. No process is started."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

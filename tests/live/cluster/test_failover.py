@@ -1,7 +1,5 @@
 """A short run of `failover`: three server processes lose their leader twice."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A short run of `leave_kills`: one permanent server, and a guest that is killed twice."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A region through the HTTP API: leadership, durability and Raft membership."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import AsyncIterator, Sequence

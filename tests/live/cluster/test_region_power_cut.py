@@ -1,7 +1,5 @@
 """A region loses no acknowledged write when servers are killed, and the checker detects losses."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Restarting all servers of a region, on loopback sockets."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

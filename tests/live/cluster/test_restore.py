@@ -1,7 +1,5 @@
 """Snapshot save and restore on live servers, in virtual time."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from trio.testing import MockClock

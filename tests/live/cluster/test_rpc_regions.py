@@ -1,7 +1,5 @@
 """RPC between agents over real sockets: regions, clients and failover."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """A cluster with mutual TLS on RPC and HTTP: accepted and rejected peers, and log messages."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A live endpoint keeps serving under hostile traffic and leaks no resources."""
 
-from __future__ import annotations
-
 import gc
 import os
 import random

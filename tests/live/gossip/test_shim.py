@@ -1,7 +1,5 @@
 """The fault injection shim between the socket and the core."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import AsyncIterator

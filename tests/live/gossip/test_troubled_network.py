@@ -1,7 +1,5 @@
 """Live agents log UDP packet loss and emit the documented metrics."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """CPU cgroups: the files written, and cleanup."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

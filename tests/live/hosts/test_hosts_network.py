@@ -1,7 +1,5 @@
 """Hosts with real kernel network links, and errors when namespaces are unavailable."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Packet forwarding decisions and nftables rules, without real hosts."""
 
-from __future__ import annotations
-
 import random
 import struct
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """An in-process ASGI client with byte-exact requests and streaming responses."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import AsyncIterator, Mapping, MutableMapping

@@ -1,7 +1,5 @@
 """Shared test setups for agents and their HTTP applications."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import msgspec

@@ -1,7 +1,5 @@
 """A server with fake jobs and client nodes, in virtual time."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.live.agent.state_watch import StateWatch

@@ -1,7 +1,5 @@
 """Agents for the recorded setups, built from the recorded configuration files."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

@@ -3,8 +3,6 @@
 `python -m tests.live.http.role_table` regenerates docs/reference/access.md.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Reading, replacing and resolving a client agent's server list."""
 
-from __future__ import annotations
-
 from tests.agent_world import AgentWorld
 from tests.live.http.http_support import Served, alone, client, dev, serve, server, several
 

@@ -1,7 +1,5 @@
 """Rules for all endpoints: paths, methods, headers, formatting, compression and parameters."""
 
-from __future__ import annotations
-
 import json
 
 import msgspec

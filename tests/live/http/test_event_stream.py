@@ -1,7 +1,5 @@
 """/v1/event/stream."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.state.changes import ENTRIES_KEPT

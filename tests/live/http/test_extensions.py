@@ -1,7 +1,5 @@
 """Our own endpoints: gossip, events, leave, faults."""
 
-from __future__ import annotations
-
 import zlib
 
 import msgspec

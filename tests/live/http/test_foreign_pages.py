@@ -1,7 +1,5 @@
 """An agent refuses the pages of other sites; non-browser clients are unaffected."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -6,8 +6,6 @@ the whole response matches Go's. If Go is installed, the expected responses are 
 against it.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 import subprocess

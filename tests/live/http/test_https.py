@@ -1,7 +1,5 @@
 """HTTPS on loopback sockets: the handshake, its limits and its failures."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

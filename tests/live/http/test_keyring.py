@@ -1,7 +1,5 @@
 """`/v1/agent/keyring/`, checked against the recording and each conformance rule."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

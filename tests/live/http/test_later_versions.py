@@ -1,7 +1,5 @@
 """Features added after Nomad 1.0.4 are either supported or explicitly rejected."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

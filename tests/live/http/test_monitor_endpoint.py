@@ -1,7 +1,5 @@
 """Errors and stream format of the monitor and host endpoints, in virtual time."""
 
-from __future__ import annotations
-
 import random
 import zlib
 from collections.abc import AsyncIterator, Callable, MutableMapping

@@ -1,7 +1,5 @@
 """The responses of Nomad's agent and status endpoints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The request bodies in the OpenAPI description match what the endpoints accept."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Drains, eligibility, scheduler configuration and operator errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.state.snapshot import read_image

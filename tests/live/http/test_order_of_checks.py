@@ -1,7 +1,5 @@
 """Error precedence for requests with several errors, with ACLs enabled."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import OperationError

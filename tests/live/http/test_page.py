@@ -1,7 +1,5 @@
 """The web UI's files are consistent and cover every event that an agent emits."""
 
-from __future__ import annotations
-
 import re
 
 from swimnomad.base.web import FOLDER

@@ -1,7 +1,5 @@
 """The pprof endpoints: names, parameters, headers and permissions."""
 
-from __future__ import annotations
-
 import gzip
 
 import msgspec

@@ -1,7 +1,5 @@
 """Request logging: as in Nomad, a failed request logs both failure and completion."""
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The documented ACL table matches our agents and Nomad's documentation."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The JSON form of a policy's rules."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.live.http.state_json import rules_json

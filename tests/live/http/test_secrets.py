@@ -1,7 +1,5 @@
 """Secrets appear only in responses that are meant to return them."""
 
-from __future__ import annotations
-
 import gzip
 import logging
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The HTTP listener on loopback sockets."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

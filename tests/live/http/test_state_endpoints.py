@@ -1,7 +1,5 @@
 """The node, Raft, autopilot and ACL endpoints: recorded responses and errors."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """ACL token expiry, in virtual time."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """An independent client for Serf's agent RPC, and agents to test it against."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Event coalescing, as in Serf agents."""
 
-from __future__ import annotations
-
 from math import inf
 
 from swimnomad.live.ipc.gathering import (

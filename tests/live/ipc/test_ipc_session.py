@@ -1,7 +1,5 @@
 """Sessions of Serf's agent RPC."""
 
-from __future__ import annotations
-
 import itertools
 from contextlib import suppress
 

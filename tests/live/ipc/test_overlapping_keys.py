@@ -1,7 +1,5 @@
 """Key changes that overlap, on each network interface of a real agent."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 import httpx

@@ -1,7 +1,5 @@
 """Network warnings in the log use the reference implementation's wording and are rate-limited."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

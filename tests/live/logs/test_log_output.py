@@ -1,7 +1,5 @@
 """Logging to files and syslog, including failures of either."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Log streaming between live agents: routing, limits and slow readers."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """Raft warnings are logged once, and repeated if the cause persists."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from trio.testing import MockClock

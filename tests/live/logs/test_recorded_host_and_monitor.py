@@ -5,8 +5,6 @@ two clients, the last with debugging disabled. `s1` and `c1` both have debugging
 `e1` are servers in two regions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Profiles of running agents, fetched over HTTP and read with the standard tools."""
 
-from __future__ import annotations
-
 import gzip
 import signal
 import sys

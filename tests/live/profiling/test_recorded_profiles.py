@@ -4,8 +4,6 @@ The agents mirror the recorded ones. `dev1` has both roles. `d1`, `dc1n` and `dc
 two clients. Debugging is disabled on `dc2n` and on all agents not listed here.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """A sending and a receiving Raft transport, connected in memory."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any

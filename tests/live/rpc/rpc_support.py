@@ -1,7 +1,5 @@
 """Both ends of RPC connections, in memory and on loopback."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """ACL replication requests from a real Nomad leader in another region, with Go field names."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgpack  # type: ignore[import-untyped]

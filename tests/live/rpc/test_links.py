@@ -1,7 +1,5 @@
 """Reverse RPC to peers over the sessions that they opened."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The RPC method table: accepted and rejected arguments, and codec round trips."""
 
-from __future__ import annotations
-
 from types import NoneType
 from typing import Any
 

@@ -4,8 +4,6 @@ Replies must have the same fields and values, except for names, addresses and
 implementation details. A leader is set up wherever the recorded reply requires one.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Multiplexed sessions over in-memory byte streams, in virtual time."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Outgoing RPC to in-memory servers: session sharing, stream reuse and error messages."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Raft wire format: round trips beyond the recorded messages, and malformed input."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Snapshot transfer over Raft connections: success, rejection, storage errors and timeouts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 
 import trio

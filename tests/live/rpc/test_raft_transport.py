@@ -1,7 +1,5 @@
 """The Raft transport: connection selection, request outcomes and rejected input."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from functools import partial

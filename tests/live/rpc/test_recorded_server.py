@@ -4,8 +4,6 @@ A fake service returns the recorded replies, so these tests cover only connectio
 close behaviour.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Sending typed requests as RPC calls through a pool."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """RPC requests and responses: the specified wire format, and malformed input."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage, UsageError

@@ -1,7 +1,5 @@
 """RPC error messages: parsing, and the prefixes added by forwarding."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.live.rpc.failures import (

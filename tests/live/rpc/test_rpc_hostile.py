@@ -1,7 +1,5 @@
 """Misbehaving peers on real sockets are disconnected, affect no other peer and leak nothing."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Streaming calls: the handshake, the request and the response frames."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage

@@ -1,7 +1,5 @@
 """RPC over TLS, on in-memory connections."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

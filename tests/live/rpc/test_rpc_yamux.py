@@ -1,7 +1,5 @@
 """The yamux state machine, tested with raw frames and with a second session."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """The acceptor's handling of in-memory connections, in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

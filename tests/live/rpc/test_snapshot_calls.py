@@ -1,7 +1,5 @@
 """Snapshot save and restore over RPC on loopback, in the wire format of HashiCorp's servers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The hub that distributes an agent's events."""
 
-from __future__ import annotations
-
 from swimnomad.live.runtime.hub import KEPT_MAX, EventHub
 from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.swim.events import HealthChanged, SelfRefuted

@@ -1,7 +1,5 @@
 """The `acl-bootstrap-reset` file, which lets an operator bootstrap ACLs again."""
 
-from __future__ import annotations
-
 import codecs
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The recorded progress of other servers is persisted; a corrupt file is ignored."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Outage recovery with `peers.json`, which replaces the peers and keeps the data."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Raft effects on real stores: ordering, slow and failed writes, and snapshots."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The on-disk Raft store survives any crash and rejects corrupt files."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import sqlite3

@@ -1,7 +1,5 @@
 """The Serf snapshot file, on working and failing disks."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

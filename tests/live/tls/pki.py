@@ -1,7 +1,5 @@
 """Certificate authorities and certificates, generated for each test."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

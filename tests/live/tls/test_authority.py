@@ -1,7 +1,5 @@
 """OpenSSL accepts issued certificates, and invalid requests are rejected."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """TLS contexts: accepted connections, and the errors at both ends on rejection."""
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 import subprocess

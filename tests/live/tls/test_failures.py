@@ -1,7 +1,5 @@
 """Messages for chained TLS errors."""
 
-from __future__ import annotations
-
 import ssl
 
 import pytest

@@ -1,7 +1,5 @@
 """Roles and regions in certificate names."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.live.tls.names import may_call, names_of, role_name

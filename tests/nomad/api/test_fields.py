@@ -1,7 +1,5 @@
 """Encodings derived from a record declaration: MessagePack, JSON and the JSON type."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated
 

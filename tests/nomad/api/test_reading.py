@@ -1,7 +1,5 @@
 """Decoding responses from other agent versions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

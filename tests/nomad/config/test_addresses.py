@@ -1,7 +1,5 @@
 """Addresses in a configuration: IP addresses, host names, templates."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """docs/reference/addresses.md has correct examples and covers the whole template language."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

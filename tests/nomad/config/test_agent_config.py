@@ -1,7 +1,5 @@
 """Agent configuration values and the settings derived from them."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

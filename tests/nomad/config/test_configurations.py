@@ -1,7 +1,5 @@
 """Real-world Nomad configuration files are interpreted as Nomad interprets them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

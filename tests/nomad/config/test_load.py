@@ -1,7 +1,5 @@
 """Loading files and flags into a validated configuration, and the errors reported."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from pathlib import Path

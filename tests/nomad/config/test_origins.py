@@ -1,7 +1,5 @@
 """Validation of web origins and the allowed origins setting."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

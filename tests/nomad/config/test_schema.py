@@ -1,7 +1,5 @@
 """The schema covers every key in Nomad's configuration reference, with its type."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """docs/reference/settings.md lists every swimnomad-only setting with its default."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A fake region for testing a server's duties."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Admission to Raft: a peer must respond, run swimnomad and have a unique ID."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

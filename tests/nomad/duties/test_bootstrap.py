@@ -1,7 +1,5 @@
 """Bootstrapping a region's initial Raft configuration."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

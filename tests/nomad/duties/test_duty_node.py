@@ -1,7 +1,5 @@
 """Leader duties: peer reconciliation, autopilot and node heartbeats."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import example, given, settings

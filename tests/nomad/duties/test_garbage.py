@@ -1,7 +1,5 @@
 """Garbage collection of long-down client nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import UsageError

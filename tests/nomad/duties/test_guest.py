@@ -1,7 +1,5 @@
 """In a real Nomad region, a server becomes a guest and does not join Raft."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.api.status import NOMAD

@@ -1,7 +1,5 @@
 """Client node heartbeat deadlines, and when nodes must not be marked down."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

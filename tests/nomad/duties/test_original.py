@@ -1,7 +1,5 @@
 """If two servers share a node ID, as with cloned disks, one withdraws from Raft."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.duties.messages import (

@@ -1,7 +1,5 @@
 """Replication of policies and global tokens from the authoritative region."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import pytest

@@ -1,7 +1,5 @@
 """Execution of requests issued by a server's duties."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from swimnomad.nomad.duties.messages import ConfirmLead, DutyInput, Finished, LeadBegan, Started

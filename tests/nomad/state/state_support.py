@@ -1,7 +1,5 @@
 """Records, commands and states for tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

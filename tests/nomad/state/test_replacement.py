@@ -1,7 +1,5 @@
 """Region state that a restore replaces or preserves."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.nomad.state.commands import BootstrapAcl, SetClusterId, SetKeyring, UpsertPolicies

@@ -1,7 +1,5 @@
 """Encoding and decoding of state commands."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

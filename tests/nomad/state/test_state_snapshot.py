@@ -1,7 +1,5 @@
 """Snapshot encoding: a state is restored completely or rejected."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """The state store: effects of commands, reads and change notifications."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """The disk of a simulated server: the state that survives a crash."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from swimnomad.protocol.raft.effects import (

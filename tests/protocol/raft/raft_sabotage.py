@@ -3,8 +3,6 @@
 Each function patches a newly created node. `RANDOM` lists the invariants that must detect it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

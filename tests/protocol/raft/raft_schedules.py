@@ -6,8 +6,6 @@ runs many schedules, checks the invariants after each step, and prints statistic
 its seed; `run_schedule(seed)` reproduces it.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import time

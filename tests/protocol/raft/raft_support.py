@@ -1,7 +1,5 @@
 """Test harness for a single Raft node: builders and effect accessors."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -5,8 +5,6 @@
 Times are CPU seconds for all three nodes and the simulator together.
 """
 
-from __future__ import annotations
-
 import time
 
 from swimnomad.protocol.raft.inputs import Propose

@@ -5,8 +5,6 @@ core requires. Messages are lost, duplicated, delayed and reordered, writes are 
 loses some or all pending writes.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Known Raft pitfalls that random schedules rarely hit, run on correct and mutated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """A server with a duplicate ID does not participate until the other server has stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.raft.effects import PersistStanding

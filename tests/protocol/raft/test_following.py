@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from swimnomad.protocol.raft.effects import (
     Answer,
     Apply,

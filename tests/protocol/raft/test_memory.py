@@ -1,7 +1,5 @@
 """Detecting lost log entries from peers' progress marks, and the effect on voting."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.raft.effects import Answer

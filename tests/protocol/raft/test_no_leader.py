@@ -1,7 +1,5 @@
 """Events that explain why an election did not succeed."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.messages import PreVote, PreVoteReply

@@ -1,7 +1,5 @@
 """Outcomes of writes, reads, leadership transfers and membership changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.timers import TimerFired

@@ -1,7 +1,5 @@
 """Random schedules preserve the invariants, and the invariants detect each mutant."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

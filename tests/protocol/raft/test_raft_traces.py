@@ -4,8 +4,6 @@ Lines that start with `>` are inputs, followed by their effects. After an intend
 SWIMNOMAD_RECORD_TRACES=1 and review the diff before committing it.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Raft settings, configurations, the in-memory log, and API misuse by the driver."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

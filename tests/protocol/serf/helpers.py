@@ -4,8 +4,6 @@ All links are identical, streams are reliable unless partitioned, and runs are d
 seed.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

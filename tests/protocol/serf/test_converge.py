@@ -1,7 +1,5 @@
 """A Serf node that starts in a converged cluster and suspends its idle ticks."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Vivaldi network coordinates."""
 
-from __future__ import annotations
-
 import math
 import random
 import statistics

@@ -1,7 +1,5 @@
 """Member admission: validation first, then the application's filter."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.protocol.serf.events import Member, Status

@@ -1,7 +1,5 @@
 """Buffered intents for unknown members."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.serf.intents import IntentBuffer, IntentKind
 
 JOIN, LEAVE = IntentKind.JOIN, IntentKind.LEAVE

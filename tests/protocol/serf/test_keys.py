@@ -1,7 +1,5 @@
 """Cluster-wide gossip key operations."""
 
-from __future__ import annotations
-
 import base64
 import random
 from base64 import b64decode

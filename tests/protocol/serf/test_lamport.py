@@ -1,7 +1,5 @@
 """Lamport clocks: replay of a recorded script, and overflow (unhandled in Serf)."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

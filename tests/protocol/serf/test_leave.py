@@ -1,7 +1,5 @@
 """The state machine of a graceful leave."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.serf.departures import (
     BroadcastWaits,
     ForceLeaveOut,

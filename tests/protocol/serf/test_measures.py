@@ -1,7 +1,5 @@
 """Serf metrics."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from swimnomad.protocol.serf.context import COUNTED_NAME_MAX, COUNTERS_MAX

@@ -1,7 +1,5 @@
 """The member table and its failed and left lists."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.serf.events import Member, Status

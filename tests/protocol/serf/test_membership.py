@@ -1,7 +1,5 @@
 """Member status transitions."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

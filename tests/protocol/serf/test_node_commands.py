@@ -1,7 +1,5 @@
 """Serf commands and their outcomes: user events, tags, joins and shutdown."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Handling of Serf messages in packets and of Serf state in push/pulls."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Integration tests of Serf clusters: join, leave, failure, rejoin and reaping."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import Address

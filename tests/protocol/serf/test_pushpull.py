@@ -1,7 +1,5 @@
 """Encoding and merging of Serf's push/pull state."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage

@@ -1,7 +1,5 @@
 """Query filters by node name and tag."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

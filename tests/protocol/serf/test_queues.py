@@ -1,7 +1,5 @@
 """Priority, depth and pruning of the three broadcast queues."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

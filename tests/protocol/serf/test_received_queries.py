@@ -1,7 +1,5 @@
 """The ring buffer of recent queries."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.serf.lamport import LTIME_MAX
 from swimnomad.protocol.serf.received_queries import IDS_PER_LTIME_MAX, QueryBuffer, QueryReception
 

@@ -1,7 +1,5 @@
 """Queries and their responses in a small cluster."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Validation of the Serf configuration."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

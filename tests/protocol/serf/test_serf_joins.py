@@ -1,7 +1,5 @@
 """Target selection and rate of reconnect attempts."""
 
-from __future__ import annotations
-
 import random
 
 from swimnomad.protocol.serf.events import Member, Status

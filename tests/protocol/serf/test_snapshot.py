@@ -1,7 +1,5 @@
 """Serf snapshot files, and restarting from them."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

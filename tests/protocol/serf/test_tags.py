@@ -1,7 +1,5 @@
 """Encoding of tags as metadata, by protocol version, and the size limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import UsageError

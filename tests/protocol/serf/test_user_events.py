@@ -1,7 +1,5 @@
 """The ring buffer of recent user events."""
 
-from __future__ import annotations
-
 import itertools
 
 from swimnomad.protocol.serf.config import USER_EVENT_BYTES_CAP

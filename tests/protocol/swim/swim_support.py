@@ -1,7 +1,5 @@
 """Test harness for a single SWIM node: builders, and effects decoded into messages."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from typing import Any

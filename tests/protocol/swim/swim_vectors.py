@@ -1,7 +1,5 @@
 """Formula tables and scripts recorded from memberlist."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from pathlib import Path

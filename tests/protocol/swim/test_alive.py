@@ -1,7 +1,5 @@
 """Handling of alive messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import Address

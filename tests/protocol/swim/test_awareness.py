@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from swimnomad.protocol.swim.awareness import Awareness
 from tests.protocol.swim.swim_vectors import scripts
 

@@ -1,7 +1,5 @@
 """Starting a node as a member of an already converged cluster."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

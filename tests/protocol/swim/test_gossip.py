@@ -1,7 +1,5 @@
 """Gossip ticks and packet contents."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import Address

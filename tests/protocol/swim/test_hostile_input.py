@@ -1,7 +1,5 @@
 """Malformed input is dropped, counted and reported, and never raises."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

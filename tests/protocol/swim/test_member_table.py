@@ -1,7 +1,5 @@
 """The member table, random member selection and the ticker."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Join, leave, metadata update, start and shutdown: commands and their outcomes."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Replies to pings and indirect ping requests."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import Address, ip_of_host

@@ -1,7 +1,5 @@
 """Integration tests of SWIM clusters on a simulated network."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

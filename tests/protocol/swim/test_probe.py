@@ -1,7 +1,5 @@
 """The probe cycle of one node."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import ip_of_host

@@ -1,7 +1,5 @@
 """Push/pull: scheduling, responses, merging and version checks."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.swim.config import VERSIONS_PLAIN

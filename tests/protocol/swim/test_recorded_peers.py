@@ -1,7 +1,5 @@
 """Traffic recorded from real Serf and memberlist nodes, replayed against a node."""
 
-from __future__ import annotations
-
 import base64
 import json
 from functools import cache

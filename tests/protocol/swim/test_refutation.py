@@ -1,7 +1,5 @@
 """Refutation of messages about the local node."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.swim.config import VERSIONS_PLAIN

@@ -1,7 +1,5 @@
 """Remarks: diagnostic notifications that reach listeners without changing any effect."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Idle gossip ticks can be suspended."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.swim.inputs import LetTicksRest, Shutdown

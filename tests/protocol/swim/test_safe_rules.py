@@ -1,7 +1,5 @@
 """Deliberate differences from memberlist, and how compat `upstream` disables them."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.swim.events import NodeJoined

@@ -1,7 +1,5 @@
 """Counters of sent messages by type."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.swim.datagrams import USER_PREFIX

@@ -1,7 +1,5 @@
 """Journals depend on every random number, so the fast shuffle must match `random.shuffle`."""
 
-from __future__ import annotations
-
 import random
 
 from swimnomad.protocol.swim.shuffle import shuffle

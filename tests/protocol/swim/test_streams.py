@@ -1,7 +1,5 @@
 """TCP streams: requests, errors, limits and deadlines."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import Address, Stream

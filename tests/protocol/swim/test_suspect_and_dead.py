@@ -1,7 +1,5 @@
 """Handling of suspect and dead messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.timers import CancelTimer, TimerFired

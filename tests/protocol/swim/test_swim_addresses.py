@@ -1,7 +1,5 @@
 """CIDR allow lists."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.base.names import ip_of_host

@@ -1,7 +1,5 @@
 """Settings, validation and profiles."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

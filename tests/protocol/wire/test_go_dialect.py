@@ -1,7 +1,5 @@
 """The MessagePack dialect of the RPC port: Go's integers, times and nested records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

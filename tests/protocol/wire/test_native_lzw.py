@@ -1,7 +1,5 @@
 """The C encoder produces the same bytes as the Python encoder."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

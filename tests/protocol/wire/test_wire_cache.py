@@ -1,7 +1,5 @@
 """Encoding caches affect only speed, never results."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Message encoding: published examples, dispatch by type, and lenient decoding."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """The MessagePack dialect: encoding, lenient decoding, and limits on hostile input."""
 
-from __future__ import annotations
-
 import math
 import struct
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Keyring, encryption, labels, checksums and compounds: cases beyond the recorded vectors."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

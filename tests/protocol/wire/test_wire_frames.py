@@ -1,7 +1,5 @@
 """Stream framing: all layer combinations, fragmentation, errors and limits."""
 
-from __future__ import annotations
-
 from itertools import count, product
 
 import pytest

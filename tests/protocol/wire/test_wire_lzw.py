@@ -1,7 +1,5 @@
 """LZW cases beyond the recorded streams: clears, full tables, limits and size estimates."""
 
-from __future__ import annotations
-
 import random
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Splitting a byte stream into MessagePack objects, regardless of chunk boundaries."""
 
-from __future__ import annotations
-
 import msgpack  # type: ignore[import-untyped]  # the package ships no types
 import pytest
 

@@ -1,7 +1,5 @@
 """UDP packets: all layer combinations, nesting, limits and errors."""
 
-from __future__ import annotations
-
 from itertools import count, pairwise, product
 
 import pytest

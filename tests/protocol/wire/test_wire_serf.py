@@ -1,7 +1,5 @@
 """Serf messages, tags and coordinates: published examples, nil values and invalid input."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import MalformedMessage

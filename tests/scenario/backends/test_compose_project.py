@@ -1,7 +1,5 @@
 """Generated Compose projects and packet filter rules; `tests/containers` runs them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

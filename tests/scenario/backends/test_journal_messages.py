@@ -1,7 +1,5 @@
 """Messages read from agent journals match those reported by the simulator."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

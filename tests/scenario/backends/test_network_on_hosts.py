@@ -1,7 +1,5 @@
 """Latency and packet loss between hosts match the network description."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.scenario.hosts_ping import measure

@@ -1,7 +1,5 @@
 """Scenarios on the `hosts` backend, some with real Serf agents."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """The scenario files in `examples` answer their questions on the model."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

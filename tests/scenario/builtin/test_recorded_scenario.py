@@ -1,7 +1,5 @@
 """The `recorded-transitions` scenario matches the recording of real Nomad."""
 
-from __future__ import annotations
-
 import json
 from itertools import accumulate
 from pathlib import Path

@@ -4,8 +4,6 @@ Each runs with one seed, and the largest with fewer servers. Scenarios that alre
 define servers are excluded.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

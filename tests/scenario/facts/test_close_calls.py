@@ -1,7 +1,5 @@
 """Close calls (refuted suspicions of live nodes) in a run's result."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """What counts as a flap, and which fault it is attributed to."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.expect.flap_text import describe_flaps, flap_rows

@@ -1,7 +1,5 @@
 """A `NodeSet` behaves like a set of names, and like their list in order of first boot."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

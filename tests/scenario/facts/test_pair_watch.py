@@ -1,7 +1,5 @@
 """Counting member views by group gives the same result as counting them pairwise."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A cluster too large for this machine gives a clear error instead of a MemoryError."""
 
-from __future__ import annotations
-
 import resource
 import subprocess
 import sys

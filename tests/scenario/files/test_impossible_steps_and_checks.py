@@ -1,7 +1,5 @@
 """Validation rejects impossible steps, and checks that would always pass or fail."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

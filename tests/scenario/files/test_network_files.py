@@ -1,7 +1,5 @@
 """Network descriptions: separate files, sites and measured delays."""
 
-from __future__ import annotations
-
 import random
 import re
 import statistics

@@ -1,7 +1,5 @@
 """`s3` and `c1` on clusters whose nodes were only counted."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

@@ -1,7 +1,5 @@
 """docs/reference/scenarios.md covers the whole scenario language, and its examples are valid."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The published JSON Schema is up to date, accepts valid scenarios and rejects invalid ones."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

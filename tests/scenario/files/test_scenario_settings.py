@@ -1,7 +1,5 @@
 """Scenario overrides apply equally to real agents and simulated nodes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Latency trace files: path resolution, error locations and serialization."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The built-in scenarios are valid, and their header comments are accurate."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Accepted shorthand forms of a scenario file, and errors for near misses."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

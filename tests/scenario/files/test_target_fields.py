@@ -1,7 +1,5 @@
 """An argument holds targets because of its type, whatever its name is."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

@@ -1,7 +1,5 @@
 """Named groups, steady replacements and freed addresses, on both simulators."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Traffic counts only the requests that are written, on both simulators and on a real agent."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.cluster_events import TrafficSampled

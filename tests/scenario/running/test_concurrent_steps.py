@@ -1,7 +1,5 @@
 """Steps that overlap in time do not share their nodes or faults."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario

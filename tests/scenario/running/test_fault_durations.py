@@ -1,7 +1,5 @@
 """Link and node faults with a duration, and their interaction with heal and restart."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

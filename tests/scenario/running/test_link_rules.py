@@ -1,7 +1,5 @@
 """The faults that a link rule installs affect each packet that it covers exactly once."""
 
-from __future__ import annotations
-
 from itertools import combinations, permutations, product
 
 import pytest

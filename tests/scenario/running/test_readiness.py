@@ -1,7 +1,5 @@
 """`start: ready`, and faults that come before the first election."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import OperationError

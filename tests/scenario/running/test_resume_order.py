@@ -1,7 +1,5 @@
 """A simulated node that resumes fires its overdue timers before it reads, as Serf does."""
 
-from __future__ import annotations
-
 from swimnomad import Simulation
 
 

@@ -1,7 +1,5 @@
 """How clients interpret the responses of live agents."""
 
-from __future__ import annotations
-
 import json
 
 import httpx

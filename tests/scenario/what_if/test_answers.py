@@ -1,7 +1,5 @@
 """What-if questions that once had a wrong or incomplete answer, and others of their kind."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

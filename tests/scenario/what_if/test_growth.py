@@ -1,7 +1,5 @@
 """Memory and function calls grow linearly with the size of the input."""
 
-from __future__ import annotations
-
 import cProfile
 import tracemalloc
 

@@ -8,8 +8,6 @@ The simulators draw different random numbers, so only many runs can be compared.
 more seeds for as long as a verdict or a figure seems to differ.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import secrets

@@ -4,8 +4,6 @@ A number determines a scenario. These are not Hypothesis strategies, because a c
 simulators takes many runs of each scenario, which is too slow for shrinking.
 """
 
-from __future__ import annotations
-
 import json
 import random
 

@@ -1,7 +1,5 @@
 """The model traces a failure event to the same kind of accusation as `sim` does."""
 
-from __future__ import annotations
-
 from statistics import fmean
 
 import pytest

@@ -1,7 +1,5 @@
 """The model's batches give the same facts as its changes would, if they came one by one."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.protocol.cluster_events import SuspicionResolved, ViewChanged

@@ -1,7 +1,5 @@
 """Checks give the same verdicts on the model as on `sim`, also for states between two samples."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.model.differences import run_on

@@ -1,7 +1,5 @@
 """The large-cluster model's rules, tested on whole clusters."""
 
-from __future__ import annotations
-
 import random
 
 import numpy as np

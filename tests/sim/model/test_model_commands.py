@@ -1,7 +1,5 @@
 """`run`, `sweep` and `tune` with the model."""
 
-from __future__ import annotations
-
 import re
 import statistics
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The model gives the same results compiled and uncompiled, and caches its machine code."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

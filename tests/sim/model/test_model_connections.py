@@ -1,7 +1,5 @@
 """Joins and push/pulls that meet a fault, on the model and on `sim`."""
 
-from __future__ import annotations
-
 from statistics import fmean, median
 
 import pytest

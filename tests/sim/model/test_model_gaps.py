@@ -1,7 +1,5 @@
 """What depends on something that the model leaves out is unknown there."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.files.loader import load_text

@@ -1,7 +1,5 @@
 """The generator covers what the model supports, and the comparison notices a difference."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

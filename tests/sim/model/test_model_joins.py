@@ -1,7 +1,5 @@
 """What a node gets from a join, on the model and on `sim`."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.files import model_vocabulary

@@ -1,7 +1,5 @@
 """The layout of the model's memory decides what a run costs, but never what happens in it."""
 
-from __future__ import annotations
-
 import ctypes
 import random
 import sys

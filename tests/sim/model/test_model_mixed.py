@@ -1,7 +1,5 @@
 """Generated scenarios do not crash the model, and give the same results as on `sim`."""
 
-from __future__ import annotations
-
 from statistics import median
 
 import pytest

@@ -1,7 +1,5 @@
 """Model components, compared with their protocol core counterparts where they exist."""
 
-from __future__ import annotations
-
 import random
 from itertools import cycle
 

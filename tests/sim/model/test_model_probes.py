@@ -1,7 +1,5 @@
 """A member with few live peers probes as often on the model as on `sim`."""
 
-from __future__ import annotations
-
 from statistics import fmean
 
 import pytest

@@ -1,7 +1,5 @@
 """A long run on the model reports its progress, also without a terminal."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Scenarios give the same results on the model as on `sim`, or report what is unsupported."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The model sends as many bytes as `sim`, whatever the names, regions and tags of a scenario."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.scenario.backends.model.names import SAMPLE_MAX, Node, name_samples

@@ -1,7 +1,5 @@
 """Packets and TCP connections that a stall holds up, on the model and on `sim`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.model.differences import run_on

@@ -1,7 +1,5 @@
 """Starved members of the model cause as many failure events as those of real Serf."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.model.differences import differences, run_on

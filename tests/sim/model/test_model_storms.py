@@ -1,7 +1,5 @@
 """Starts, leaves, restarts and user events in scenarios on the model."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.scale import storms

@@ -1,7 +1,5 @@
 """Comparison of runs on several backends."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -1,7 +1,5 @@
 """Sweep statistics and their confidence intervals."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Test jobs, defined at module level so that workers can import them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

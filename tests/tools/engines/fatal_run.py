@@ -1,7 +1,5 @@
 """A job that can crash its worker, kept separate so that `engine_jobs` imports quickly."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

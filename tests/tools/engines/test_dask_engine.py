@@ -1,7 +1,5 @@
 """The Dask engine: results, worker failures and version checks."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import socket

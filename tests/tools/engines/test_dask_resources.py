@@ -1,7 +1,5 @@
 """With `--cluster`, the workers' memory and compiler count instead of the caller's."""
 
-from __future__ import annotations
-
 import sys
 from types import SimpleNamespace
 

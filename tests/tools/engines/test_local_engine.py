@@ -1,7 +1,5 @@
 """The local engine, with one process and with several."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The `invariants` check in scenario files."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import ConfigError

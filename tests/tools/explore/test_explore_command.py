@@ -1,7 +1,5 @@
 """The `swimnomad explore` command."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from xml.etree import ElementTree

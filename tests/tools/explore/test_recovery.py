@@ -1,7 +1,5 @@
 """The servers pass `explore explore-recovery`, which finds planted bugs and earlier ones."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Random fault schedules: validity, variety and final recovery."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

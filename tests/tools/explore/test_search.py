@@ -1,7 +1,5 @@
 """The search finds known memberlist bugs, and no violations with `compat: safe`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

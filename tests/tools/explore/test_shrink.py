@@ -1,7 +1,5 @@
 """Shrinking a failing schedule to a minimal one that violates the same invariant."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """Search runs on Raft servers with client operations."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from swimnomad.scenario.facts.history import AccessKind, KeyAccess

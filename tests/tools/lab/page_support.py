@@ -1,7 +1,5 @@
 """The lab page in Chromium, and helpers to drive it."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import AsyncIterator

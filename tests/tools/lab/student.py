@@ -1,7 +1,5 @@
 """Follows a lesson of the lab in Chromium."""
 
-from __future__ import annotations
-
 import json
 
 from swimnomad.tools.lab.lessons import Lesson, LessonStep

@@ -1,7 +1,5 @@
 """The lab on a cluster that other runs and commands use too."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """The `swimnomad lab` command: serving the page, usage errors and Ctrl-C."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

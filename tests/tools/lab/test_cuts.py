@@ -1,7 +1,5 @@
 """The links that the lab draws as cut."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 

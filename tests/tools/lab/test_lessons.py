@@ -1,7 +1,5 @@
 """Lessons without a browser: pause points and accuracy of the text."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.tools.lab.lesson_progress import OVERDUE

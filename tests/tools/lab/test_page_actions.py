@@ -1,7 +1,5 @@
 """User actions on the lab page."""
 
-from __future__ import annotations
-
 import math
 from itertools import combinations, product
 from pathlib import Path

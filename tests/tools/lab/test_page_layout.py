@@ -1,7 +1,5 @@
 """Lab page layout at different viewport sizes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Every lesson step in Chromium: the highlighted element must be visible."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Whether the lab's page can be read: its order, its labels, and parts that must agree."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The dialog *Save as scenario* in Chromium."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The lab's settings panel in Chromium: the form shows the values with which a replay runs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Saving a lab session as a scenario file and replaying it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The lab's API, in virtual time and without a socket."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from typing import Any

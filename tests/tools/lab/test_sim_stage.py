@@ -1,7 +1,5 @@
 """The lab's simulated cluster: time, user actions and determinism."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Network descriptions from the agents' network coordinates."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Network descriptions from packet captures, and from tshark's list of their TCP segments."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """Network descriptions from the `ping` output of three operating systems."""
 
-from __future__ import annotations
-
 import random
 from datetime import UTC, datetime
 

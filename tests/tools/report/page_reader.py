@@ -1,7 +1,5 @@
 """Parser for static HTML pages."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

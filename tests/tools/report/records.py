@@ -1,7 +1,5 @@
 """Synthetic and simulated records for page tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from swimnomad.protocol.cluster_events import (

@@ -1,7 +1,5 @@
 """Synthetic results for overview page tests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.scenario.facts.events import CheckResult

@@ -1,7 +1,5 @@
 """The figures, causes and outages that a report is given to draw."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The overview page for multiple runs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

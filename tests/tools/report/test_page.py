@@ -1,7 +1,5 @@
 """The HTML report and the `swimnomad report` command."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The report of a run on the model."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

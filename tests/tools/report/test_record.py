@@ -1,7 +1,5 @@
 """The record format: round trips, truncated files and invalid input."""
 
-from __future__ import annotations
-
 import codecs
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Records of simulated runs: their content, and that recording does not affect the run."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

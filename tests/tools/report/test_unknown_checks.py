@@ -1,7 +1,5 @@
 """An unknown check in a record, in a script's events and on the model's page."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from swimnomad.scripting.events import event_records

@@ -1,7 +1,5 @@
 """Selecting which runs keep their records."""
 
-from __future__ import annotations
-
 import random
 from itertools import permutations
 

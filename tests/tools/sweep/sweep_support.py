@@ -1,7 +1,5 @@
 """An engine that runs jobs in this process and counts them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable
 from typing import Any
 

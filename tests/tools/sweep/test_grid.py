@@ -1,7 +1,5 @@
 """Sweep grids: applying settings to a scenario file, and invalid settings."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`swimnomad sweep --limit` on small simulated clusters."""
 
-from __future__ import annotations
-
 import csv
 import io
 from pathlib import Path

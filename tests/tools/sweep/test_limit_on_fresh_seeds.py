@@ -1,7 +1,5 @@
 """Fresh seeds pass at a limit as often as `sweep --limit` claims. `pytest -s` prints the rates."""
 
-from __future__ import annotations
-
 from time import process_time
 
 import pytest

@@ -1,7 +1,5 @@
 """The values and the search of `sweep --limit`, on synthetic outcomes with a known answer."""
 
-from __future__ import annotations
-
 import math
 import random
 from contextlib import suppress

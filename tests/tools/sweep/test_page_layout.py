@@ -1,7 +1,5 @@
 """A sweep's report in Chromium: its text must agree with what it draws."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The cache of sweep results."""
 
-from __future__ import annotations
-
 import sqlite3
 import subprocess
 import sys

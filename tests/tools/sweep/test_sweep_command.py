@@ -1,7 +1,5 @@
 """The `swimnomad sweep` command: tables, output files and caching."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

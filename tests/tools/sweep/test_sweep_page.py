@@ -1,7 +1,5 @@
 """The sweep report: heat maps, line charts and links to the slowest runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A fake engine that computes results from the settings with simple formulas."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Generator, Iterable
 from itertools import islice

@@ -1,7 +1,5 @@
 """Probabilities of rare events: exact bounds, and the coverage of extrapolated bounds."""
 
-from __future__ import annotations
-
 import math
 import random
 

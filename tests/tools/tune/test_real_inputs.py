@@ -1,7 +1,5 @@
 """Full searches on the real simulator, for inputs that used to fail or give wrong results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path

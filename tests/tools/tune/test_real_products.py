@@ -1,7 +1,5 @@
 """Real Consul and Alertmanager start with the configuration that `tune` prints."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

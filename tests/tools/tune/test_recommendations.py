@@ -1,7 +1,5 @@
 """Properties of the recommendation for random faults and targets, on the formula engine."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """`tune --scenario` on the real simulator."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The settings search and its advice, on an engine that uses formulas in place of simulations."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading tuning targets from options and files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Trials on the real simulator, and closed-form estimates checked against it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The `swimnomad tune` command: output, saved files and usage errors."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

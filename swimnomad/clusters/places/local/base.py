@@ -1,7 +1,5 @@
 """What the local clusters of real and of simulated nodes have in common."""
 
-from __future__ import annotations
-
 import shutil
 from abc import abstractmethod
 from collections.abc import Collection, Iterator, Mapping, Sequence

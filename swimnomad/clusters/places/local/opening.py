@@ -1,7 +1,5 @@
 """Finds a local cluster, and gives it the place of its kind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from swimnomad.clusters.places.local.base import LocalPlace

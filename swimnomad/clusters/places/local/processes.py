@@ -1,7 +1,5 @@
 """A local cluster in which each node is an agent process."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A local cluster whose nodes are all simulated by one process."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ the UI can change link faults and pool membership. Unknown paths under /ui/ serv
 because Nomad's UI has a path for each view.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Final

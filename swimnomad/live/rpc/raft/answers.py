@@ -6,8 +6,6 @@ by order. Decoding raises only `MalformedMessage`, whatever the input.
 Source: hashicorp/raft v1.1.3, net_transport.go, commands.go.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from msgspec import UNSET

@@ -10,8 +10,6 @@ Decoding raises only `MalformedMessage`, whatever the input.
 Source: hashicorp/raft v1.1.3, net_transport.go, commands.go, configuration.go.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Annotated, Final, NamedTuple
 

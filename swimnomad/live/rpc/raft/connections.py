@@ -13,8 +13,6 @@ support it. Two are needed because a server that is shutting down would refuse t
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable

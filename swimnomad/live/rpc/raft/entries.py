@@ -6,8 +6,6 @@ old "remove peer" type.
 Source: hashicorp/raft v1.1.3, log.go, configuration.go, api.go.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """Incremental parsers for the two directions of a Raft connection."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

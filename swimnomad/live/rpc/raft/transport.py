@@ -8,8 +8,6 @@ accept the sender.
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import deque
 from collections.abc import Callable

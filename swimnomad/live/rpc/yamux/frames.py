@@ -13,8 +13,6 @@ Only data frames have a payload. All integers are big-endian.
 Source: hashicorp/yamux v0.1.2, spec.md, Framing.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final, NamedTuple
 

@@ -27,8 +27,6 @@ skip those in use.
 Source: hashicorp/yamux v0.1.2, spec.md.
 """
 
-from __future__ import annotations
-
 import math
 from enum import Enum
 

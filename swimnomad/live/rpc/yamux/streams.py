@@ -3,8 +3,6 @@
 Source: hashicorp/yamux v0.1.2, spec.md, Flow Control.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 WINDOW_BYTES: Final = 262_144

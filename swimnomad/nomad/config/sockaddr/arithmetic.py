@@ -3,8 +3,6 @@
 Source: go-sockaddr v1.0.2, IfAddrMath.
 """
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Interface, IPv6Interface
 

@@ -1,7 +1,5 @@
 """The address attributes available to the `attr` and `join` template functions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import IPv4Interface, IPv6Interface
 

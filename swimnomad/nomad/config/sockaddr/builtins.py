@@ -3,8 +3,6 @@
 Source: Go's text/template, package documentation.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Evaluation of address templates against a host's interfaces."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.nomad.config.sockaddr import syntax

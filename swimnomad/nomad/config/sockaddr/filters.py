@@ -5,8 +5,6 @@ criterion, and some combinations give surprising results. These quirks are prese
 template selects the same addresses as in Nomad.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, ip_interface

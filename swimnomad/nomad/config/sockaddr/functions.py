@@ -3,8 +3,6 @@
 Source: go-sockaddr v1.0.2, template/template.go and ifaddr.go.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

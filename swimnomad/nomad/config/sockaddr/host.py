@@ -1,7 +1,5 @@
 """The model of a host's network interfaces that templates operate on."""
 
-from __future__ import annotations
-
 import ipaddress
 
 from swimnomad.base.names import Value

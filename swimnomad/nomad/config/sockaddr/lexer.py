@@ -6,8 +6,6 @@ are dropped.
 Source: Go's text/template, package documentation.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Iterator
 from typing import NamedTuple

@@ -5,8 +5,6 @@ Source: go-sockaddr v1.0.2, SortIfBy. It treats incomparable addresses, such as 
 sort, as in Go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cmp_to_key
 

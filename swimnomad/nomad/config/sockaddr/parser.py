@@ -3,8 +3,6 @@
 It accepts Go's text/template syntax, except for `define`, `template` and `block`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -4,8 +4,6 @@ Source: go-sockaddr v1.0.2, rfc.go, KnownRFCs. Where its blocks are wider than t
 6890), they are kept, so that templates select the same addresses as in Nomad.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from ipaddress import IPv4Network, IPv6Network, ip_network
 

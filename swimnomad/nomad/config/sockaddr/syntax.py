@@ -4,8 +4,6 @@ A pipeline is a chain of commands, each passing its result as the last argument 
 a node's offset in the template, for error messages.
 """
 
-from __future__ import annotations
-
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 

@@ -3,8 +3,6 @@
 Source: Go's text/template and fmt; go-sockaddr v1.0.2 for the names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from swimnomad.nomad.config.sockaddr.attributes import attribute, first_usable, last_usable, type_of

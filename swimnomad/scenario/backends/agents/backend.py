@@ -1,7 +1,5 @@
 """Carries out the steps of a scenario on real agents, whichever fleet runs them."""
 
-from __future__ import annotations
-
 import random
 import socket  # noqa: TID251 - junk comes from a real socket
 from collections import defaultdict

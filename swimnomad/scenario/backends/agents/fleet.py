@@ -4,8 +4,6 @@
 implements the steps. A `Fleet` starts and stops processes, network namespaces or containers.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path

@@ -5,8 +5,6 @@ to its arrival in the receiver's journal, and it counts as lost if there is none
 are examined: around the first suspicion of a member, and around its refutation.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence

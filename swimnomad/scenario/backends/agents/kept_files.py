@@ -1,7 +1,5 @@
 """Preserves the logs and journals of real agents after a run, with the logs' secrets masked."""
 
-from __future__ import annotations
-
 import json
 import logging
 import shutil

@@ -3,8 +3,6 @@
 The nodes are read one at a time, and less often if that is slow, so that they keep their CPU time.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Records the periods in which a running agent could not be observed."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.facts.events import ObservedState, Unobserved
 from swimnomad.scenario.facts.lists import NodeUnobserved
 from swimnomad.scenario.facts.stream import EventStream

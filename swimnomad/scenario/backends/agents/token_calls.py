@@ -4,8 +4,6 @@ Consul's tokens need an ACL system, so there a token is a key, and its name is t
 Nomad it is a namespace, and its name is the description.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -5,8 +5,6 @@ machine's clock. For other programs, changes of the member list are timestamped 
 arrives or, if the log does not report them, when the list is polled.
 """
 
-from __future__ import annotations
-
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import nullcontext, suppress

@@ -1,7 +1,5 @@
 """Lets the members that a user adds during an attached run take part in it."""
 
-from __future__ import annotations
-
 import logging
 import time  # noqa: TID251 - real agents run in real time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Runs scenarios on a cluster that the user has started, and leaves it as it was."""
 
-from __future__ import annotations
-
 import logging
 import secrets
 import time  # noqa: TID251 - real agents run in real time

@@ -1,7 +1,5 @@
 """Attaches to a running cluster, and describes it in the terms of a scenario file."""
 
-from __future__ import annotations
-
 import logging
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Reads a running cluster for `--like`. It sends only read requests, and injects no fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Describes how Kubernetes would restart a workload, as the arguments of a `rollout` step."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, zip_longest

@@ -1,7 +1,5 @@
 """Emits the faults that other runs and commands inject into a cluster that the lab watches."""
 
-from __future__ import annotations
-
 import time  # noqa: TID251 - real agents run in real time
 from collections import defaultdict
 from collections.abc import Iterator

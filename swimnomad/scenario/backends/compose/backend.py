@@ -1,7 +1,5 @@
 """The `compose` backend: starts a Compose project, runs a scenario on it, and removes it."""
 
-from __future__ import annotations
-
 import secrets
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

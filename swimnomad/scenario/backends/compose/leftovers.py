@@ -5,8 +5,6 @@ resources when it ends, and its cleaner does if it is killed. A reboot ends the 
 run that starts also removes the resources whose owning process has died.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

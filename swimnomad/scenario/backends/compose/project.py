@@ -5,8 +5,6 @@ A killed agent therefore restarts with the same address and links. The network c
 publishes the HTTP API on a loopback port that Docker picks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The run executes in a child process that is the init process of a sandbox, so ev
 when it exits (see `live.hosts.isolation`). The parent sends the scenario and waits for the result.
 """
 
-from __future__ import annotations
-
 import logging
 import pickle
 import shutil

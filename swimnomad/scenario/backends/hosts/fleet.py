@@ -1,7 +1,5 @@
 """A fleet of programs, each in its own network namespace."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Runs a node's program on a host: swimnomad's agent, a product or a command."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

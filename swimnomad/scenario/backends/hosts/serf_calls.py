@@ -4,8 +4,6 @@ The `serf` command takes 15 ms or more to start. That would stretch a burst of e
 the agents less CPU time.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """The `model` backend: the processes of a modelled cluster, and its clock."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from itertools import starmap

@@ -1,7 +1,5 @@
 """Builds the modelled cluster of a scenario from its product and its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

@@ -6,8 +6,6 @@ case, and the others are counted. An event is reported by itself only if its sub
 that may start or end in this batch.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection
 from itertools import repeat

@@ -1,7 +1,5 @@
 """Waits for the graceful leaves of a modelled cluster."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm

@@ -1,7 +1,5 @@
 """Applies the link rules of a run to the model, each as one fault between two sets of members."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

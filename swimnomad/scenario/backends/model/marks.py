@@ -1,7 +1,5 @@
 """The observers of the model's episodes, with a row for each episode and a byte for each node."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from swimnomad.scenario.backends.model.nodes import NodeArrays

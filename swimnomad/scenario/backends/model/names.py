@@ -1,7 +1,5 @@
 """Picks the names of a scenario from which the sizes of its messages are measured."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import NamedTuple

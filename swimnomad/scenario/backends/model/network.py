@@ -1,7 +1,5 @@
 """Converts the `network` section of a scenario into the model's links, and places the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import islice
 

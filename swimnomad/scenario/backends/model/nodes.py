@@ -1,7 +1,5 @@
 """The nodes of a model run as arrays, and the model's statuses as sets of bits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import get_args, overload
 

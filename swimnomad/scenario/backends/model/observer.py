@@ -4,8 +4,6 @@ The model changes millions of entries, so the facts get them in batches. Health 
 depths have an event each, as on every other backend.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Emits the depths of the model's queues, as `backends/sim/queue_watch.py` does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.protocol.cluster_events import QueueName

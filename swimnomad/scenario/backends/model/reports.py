@@ -1,7 +1,5 @@
 """Records who first reported whom on the model, with a bit for each observer."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 import numpy as np

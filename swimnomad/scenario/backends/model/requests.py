@@ -1,7 +1,5 @@
 """Sends an operator's requests to the members of a modelled cluster, and waits for their ends."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 from swimnomad.errors import OperationError

@@ -1,7 +1,5 @@
 """Samples a modelled pool at regular times, for the charts of its report."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from swimnomad.scenario.backends.model.nodes import (

@@ -1,7 +1,5 @@
 """Measures the sizes of a scenario's messages on a small pool of the exact simulator."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from copy import copy

@@ -1,7 +1,5 @@
 """Answers the questions of `facts/tables.py` from the model's arrays."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Drives the application of a modelled pool, and emits its deliveries and its ring."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Sends user events on the model, which knows only their numbers and their sizes."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from itertools import accumulate

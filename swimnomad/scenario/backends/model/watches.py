@@ -5,8 +5,6 @@ entry is right, the subjects that have changed are searched for another. The row
 the exact times at which the first entry became wrong and the last one right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

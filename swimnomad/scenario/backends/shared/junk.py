@@ -1,7 +1,5 @@
 """Builds the packets of a misdirected or hostile sender: junk, and fake server announcements."""
 
-from __future__ import annotations
-
 import random
 from typing import Final
 

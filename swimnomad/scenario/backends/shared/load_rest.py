@@ -1,7 +1,5 @@
 """The rest of an application's gossip, which both simulators report as events."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The labels of gossip messages in the diagrams of the report and the lab."""
 
-from __future__ import annotations
-
 from swimnomad.protocol.wire.describe import UNDECODABLE, Description
 
 NAMES_SHOWN_MAX = 3

@@ -4,8 +4,6 @@ The simulator captures packets during a run (`sim/messages.py`). Those of real a
 their journals afterwards (`agents/journal_messages.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swimnomad.protocol.swim.node import SwimNode

@@ -4,8 +4,6 @@ Only their member lists and their Raft state can be observed. They count as bein
 look right, and nothing has changed for as long as their hidden timers can take.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from swimnomad.products.agent_settings import heartbeat_settings

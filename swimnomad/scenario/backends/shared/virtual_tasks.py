@@ -3,8 +3,6 @@
 The caller decides how far time advances, which lets a user watch the simulation and interact.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Selects how the user's own code runs, and imports only what that needs."""
 
-from __future__ import annotations
-
 from swimnomad.base.platforms import require_unix
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.spec.cluster import ScenarioCluster

@@ -1,7 +1,5 @@
 """The host of a test's own client. It is no node, so steps neither stop nor partition it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """A simulated cluster whose nodes run the application, which starts and stops their members."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The user's function, `cluster.app`: importing it, and the processes that run it."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys

@@ -1,7 +1,5 @@
 """The user's commands, `cluster.program`: their arguments, environment and data directories."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

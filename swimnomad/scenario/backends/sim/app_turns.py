@@ -1,7 +1,5 @@
 """Schedules the turns of an application's process, and the effects that they have."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from functools import partial

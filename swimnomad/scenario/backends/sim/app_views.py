@@ -1,7 +1,5 @@
 """Emits the changes in the member lists of an application's own protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from swimnomad.errors import UsageError

@@ -1,7 +1,5 @@
 """The user's own code in one run: the processes of its nodes, and the turns that they took."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

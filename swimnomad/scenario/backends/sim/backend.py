@@ -1,7 +1,5 @@
 """The `sim` backend: runs scenarios deterministically from a seed, in virtual time."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from copy import copy

@@ -1,7 +1,5 @@
 """The Nomad clients of a simulated scenario."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Awaitable, Callable
 from functools import partial

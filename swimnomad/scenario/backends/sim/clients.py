@@ -9,8 +9,6 @@ server at once.
 Source: nomad v1.0.4, nomad/rpc.go, forward.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

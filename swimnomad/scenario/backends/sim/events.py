@@ -1,7 +1,5 @@
 """Translates the events and diagnostics of simulated nodes into the events of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A simulated host outside the cluster that acts as a misdirected or hostile sender."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

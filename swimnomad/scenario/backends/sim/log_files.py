@@ -1,7 +1,5 @@
 """Stores the logs of simulated nodes in a directory, one file per node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -7,8 +7,6 @@ the accuser. For the first suspicion in a small cluster, it shows the packets of
 An application's messages are in the same log; `socket_messages.py` selects those.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Builds the specs and gossip cores of simulated nodes from their settings."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ leave no trace. Routine debug lines, such as one per connection, are omitted.
 Source: memberlist v0.5.1, state.go, net.go, memberlist.go; Serf v0.10.1, serf/serf.go.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta

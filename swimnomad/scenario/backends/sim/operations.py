@@ -1,7 +1,5 @@
 """Sends commands to simulated nodes, and waits in virtual time for their outcomes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Reads the member list of a simulated program, from the same sources as on `hosts`."""
 
-from __future__ import annotations
-
 import http.client
 import io
 from collections.abc import Callable, Iterable

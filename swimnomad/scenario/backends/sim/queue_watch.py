@@ -5,8 +5,6 @@ empty queue is 0, and that of any other is a depth that has been reported. So id
 nothing, and a backlog costs little.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from swimnomad.protocol.cluster_events import QueueName

@@ -6,8 +6,6 @@ node's own. Only the nodes whose process exists are resolved.
 Source: grafana/dskit, kv/memberlist/memberlist_client.go, running and joinMembersInBatches.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator, Mapping

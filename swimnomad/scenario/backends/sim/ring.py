@@ -1,7 +1,5 @@
 """Makes simulated nodes gossip dskit's hash ring, and samples their copies of it."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Simulated Raft servers that emit their state to the run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Implements the `Servers` of `steps/servers.py` on simulated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Literal

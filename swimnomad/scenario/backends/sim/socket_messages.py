@@ -4,8 +4,6 @@ A message is a UDP packet or one write to a TCP connection. All are shown at fir
 those around a fault or a failure event are, so that a long run still has its interesting parts.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence

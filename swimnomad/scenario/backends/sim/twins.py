@@ -1,7 +1,5 @@
 """Duplicates of simulated nodes: second processes that claim a name at another address."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Sends the updates of `broadcast` steps on the simulator, and counts their deliveries."""
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_left
 from collections import Counter

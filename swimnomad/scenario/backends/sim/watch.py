@@ -1,7 +1,5 @@
 """Emits what only the sinks of a simulation need: its traffic, packets and leaders' terms."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

@@ -9,8 +9,6 @@ In a `repeat`, a link fault without `for` replaces that of the previous round. W
 round's fault ends on its own schedule.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass

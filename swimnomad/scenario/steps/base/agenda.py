@@ -1,7 +1,5 @@
 """Actions that are scheduled alongside the steps of a run, such as the end of a fault."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from heapq import heappop, heappush

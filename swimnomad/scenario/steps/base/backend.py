@@ -8,8 +8,6 @@ that it uses as `NEEDS`, and is accepted on the backends whose class has its met
 that only one step uses is defined next to that step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 

@@ -1,7 +1,5 @@
 """The base class of checks, and the two uses of a check: as a condition, and as an expectation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 from typing import ClassVar, Literal, Self

@@ -1,7 +1,5 @@
 """The input and output of a check, and helpers for wording its result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import islice
 

@@ -9,8 +9,6 @@ There are two kinds of token:
   may exist twice.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What the evaluations of a running check have shown so far."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from swimnomad.scenario.steps.base.check import CheckKind

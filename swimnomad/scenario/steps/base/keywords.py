@@ -1,7 +1,5 @@
 """The names of steps and checks in scenario files, which are the tags of their classes."""
 
-from __future__ import annotations
-
 from types import ModuleType
 
 import msgspec

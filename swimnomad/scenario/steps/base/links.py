@@ -5,8 +5,6 @@ for both incoming and outgoing traffic. A link between two targets must not be a
 outgoing traffic is left alone if the receiver is a target too.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Literal

@@ -1,7 +1,5 @@
 """A whole scenario: its cluster, its steps and its expectations."""
 
-from __future__ import annotations
-
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster, Setup
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.step import (

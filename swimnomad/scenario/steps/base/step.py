@@ -3,8 +3,6 @@
 Steps select nodes with targets, which `spec/targets.py` describes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import ClassVar, NamedTuple
 

@@ -1,7 +1,5 @@
 """The context in which steps run: the backend, the facts, and the scheduled actions."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Container, Mapping, Sequence
 from copy import copy

@@ -1,7 +1,5 @@
 """What other code can ask about a step, instead of testing its class."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """What a step or check can know about its scenario while it validates its arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 

@@ -3,8 +3,6 @@
 # mypy: disable-error-code="attr-defined, override"
 # ruff: noqa: ANN401 - overrides methods of any signature
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Callable, Coroutine

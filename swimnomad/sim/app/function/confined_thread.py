@@ -5,8 +5,6 @@ test suite or the lab. So the application gets a thread of its own, and the call
 each call. A caller that is confined already runs the code itself, which is faster.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

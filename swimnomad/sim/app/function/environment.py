@@ -1,7 +1,5 @@
 """Gives a function its own import path and log level, although it shares the interpreter."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The thread-local state through which code finds its event loop and its task."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Sends what a process prints and logs to its node's log. Other threads are not affected."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable, Iterable

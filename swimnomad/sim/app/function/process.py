@@ -1,7 +1,5 @@
 """One call of the application's `main`, with its member and its log."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

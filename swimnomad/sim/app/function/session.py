@@ -1,7 +1,5 @@
 """The driver of an embedded member inside a simulated process."""
 
-from __future__ import annotations
-
 import math
 import types
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping

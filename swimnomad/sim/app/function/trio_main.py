@@ -1,7 +1,5 @@
 """Runs a function with `trio.run`, on the clock of its node."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`time` and `datetime` on the clock of the node."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress

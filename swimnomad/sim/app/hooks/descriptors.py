@@ -5,8 +5,6 @@
 
 # ruff: noqa: ANN401 - a descriptor, or any object with `fileno`
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

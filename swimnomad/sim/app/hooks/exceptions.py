@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - wraps methods of any signature
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

@@ -1,7 +1,5 @@
 """The process ID and the host name of a node, and the facts that it shares with the machine."""
 
-from __future__ import annotations
-
 import os
 import platform
 import sys

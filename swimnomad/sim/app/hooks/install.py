@@ -1,7 +1,5 @@
 """Installs all hooks."""
 
-from __future__ import annotations
-
 import gc
 import threading
 from functools import cache

@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - wraps objects of the `_thread` module
 
-from __future__ import annotations
-
 import _thread
 import gc
 import math

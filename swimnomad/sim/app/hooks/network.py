@@ -1,7 +1,5 @@
 """Name lookup and polling."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from typing import Any

@@ -5,8 +5,6 @@ Libraries keep such objects in sets, whose order follows their hashes.
 
 # ruff: noqa: ANN401 - wraps functions of any signature
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import socket

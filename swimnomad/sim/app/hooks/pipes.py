@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - wraps functions of any signature
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - a descriptor, or any object with `fileno`
 
-from __future__ import annotations
-
 import errno
 import math
 from collections.abc import Iterable, Mapping

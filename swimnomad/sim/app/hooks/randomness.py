@@ -1,7 +1,5 @@
 """`random`, `os.urandom` and `uuid` from the seed. `secrets` uses `os.urandom`."""
 
-from __future__ import annotations
-
 import os
 import random
 import sys

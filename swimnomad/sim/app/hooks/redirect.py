@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - wraps functions of any signature
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Fails the run at calls that would leave the simulation. `confinement.py` deals with C code."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`signal`, and the calls with which a process ends itself."""
 
-from __future__ import annotations
-
 import errno
 import math
 import signal

@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - the methods take any buffer and address, as the standard ones do
 
-from __future__ import annotations
-
 import errno
 import math
 import socket

@@ -6,8 +6,6 @@ so do libraries that check for the exact type.
 
 # ruff: noqa: ANN401, A002 - the signatures of the standard library
 
-from __future__ import annotations
-
 import errno
 import gc
 import socket

@@ -4,8 +4,6 @@ They are functions of its default VFS, which SQLite lets a program replace; see
 https://www.sqlite.org/c3ref/vfs.html.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

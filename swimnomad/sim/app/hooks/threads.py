@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - uses private attributes of the standard library
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import math

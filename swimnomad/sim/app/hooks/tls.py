@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401 - replaces an object of the `_ssl` module
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from contextlib import suppress

@@ -6,8 +6,6 @@ adds what depends on acknowledgements: the congestion window, keepalive and the 
 Source: tcp(7), and RFC 6928 for the initial window.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The effects and inputs of sockets, besides the stream inputs that the protocol core also gets."""
 
-from __future__ import annotations
-
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.sim.streams import StreamInput

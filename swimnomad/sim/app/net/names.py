@@ -2,8 +2,6 @@
 
 # ruff: noqa: A002 - the signatures of the standard library
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping
 from ipaddress import IPv6Address, ip_address

@@ -1,7 +1,5 @@
 """The options of a socket, and which of them are simulated."""
 
-from __future__ import annotations
-
 import socket
 import struct
 

@@ -1,7 +1,5 @@
 """Executes the effects of sockets on the network that also carries gossip."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Container, Mapping

@@ -1,7 +1,5 @@
 """What a kernel keeps for one socket."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

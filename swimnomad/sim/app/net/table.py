@@ -1,7 +1,5 @@
 """The open sockets of one process: their descriptors, ports and connections."""
 
-from __future__ import annotations
-
 import errno
 import heapq
 import socket

@@ -5,8 +5,6 @@ times faster than classes, and the addresses of the nodes are sent only when the
 A socket pair would wake a waiting process a second time, when the other one reads.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 from collections.abc import Mapping

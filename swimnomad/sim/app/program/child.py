@@ -1,7 +1,5 @@
 """The process of a node, as it runs in a child of the template."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import io

@@ -1,7 +1,5 @@
 """Finds the interpreter and the code behind a command line."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ Commands that handle the signal close their runs. `run`, a worker of `explore` a
 do not, so a handler is installed for as long as a directory exists.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

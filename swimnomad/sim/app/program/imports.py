@@ -6,8 +6,6 @@ asks for anything that belongs to one process, nor leaves anything behind in it.
 
 # ruff: noqa: ANN401 - wraps the functions of the import system
 
-from __future__ import annotations
-
 import asyncio
 import builtins
 import importlib.util

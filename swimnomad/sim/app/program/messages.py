@@ -1,7 +1,5 @@
 """What the simulator, a template and its children send each other, besides turns."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.names import Value

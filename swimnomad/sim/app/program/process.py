@@ -1,7 +1,5 @@
 """The simulator's end of a child process."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

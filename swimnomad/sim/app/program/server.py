@@ -1,7 +1,5 @@
 """The main loop of a template: an interpreter with the hooks, from which nodes are forked."""
 
-from __future__ import annotations
-
 import faulthandler
 import gc
 import importlib

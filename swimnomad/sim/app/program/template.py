@@ -1,7 +1,5 @@
 """The simulator's end of a template, and the templates that are kept between runs."""
 
-from __future__ import annotations
-
 import atexit
 import importlib.util
 import os

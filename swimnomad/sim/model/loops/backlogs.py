@@ -5,8 +5,6 @@ much of each packet is left for Serf's intents: a queue sends equally long messa
 fills a gap with any shorter one. A `Backlog` therefore has a `Cohort` for each `SizeClass`.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import Cohort, Pool
 from swimnomad.sim.model.loops.schedule import random_below, random_fraction
 from swimnomad.sim.model.loops.structs import loop

@@ -1,7 +1,5 @@
 """Applies alive, suspect and dead messages, following `protocol/swim/membership.py`."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE,

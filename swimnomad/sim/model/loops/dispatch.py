@@ -1,7 +1,5 @@
 """The main loop, which handles the events and the ticks of all members in the order of time."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops import (
     lifecycle,
     probes,

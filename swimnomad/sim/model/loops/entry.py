@@ -5,8 +5,6 @@ that repeats most of the work a dozen times. Here, each `@loop` function gets th
 annotations, and is added to the code of the outermost function, which is optimized once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, get_type_hints
 

@@ -5,8 +5,6 @@ the newest one of each key, or 0. That is its number, followed by a bit that mar
 a ring entry. `scenario/facts/updates.py` says which deliveries are expected.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import NO_STREAM, Pool, Update
 from swimnomad.sim.model.loops.structs import loop
 

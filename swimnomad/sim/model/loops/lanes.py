@@ -8,8 +8,6 @@ neighbours. The runs form a stack in the order of sending: the least transmitted
 among those the newest. A packet takes runs from the top, and puts them back with a higher count.
 """
 
-from __future__ import annotations
-
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
 from swimnomad.sim.model.loops.holdings import holding, update_of

@@ -10,8 +10,6 @@ A view of the gossip layer is one integer, its *rank*: the incarnation, followed
 two low bits. Rank 0 means that the observer does not know the member.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Annotated
 

@@ -3,8 +3,6 @@
 Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departures.py`.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
 from swimnomad.sim.model.loops.holdings import forget_updates
 from swimnomad.sim.model.loops.lanes import entry_at

@@ -4,8 +4,6 @@ Each packet is lost or delayed independently. TCP turns loss into delay with Lin
 `sim/network.py` and `sim/streams.py`.
 """
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.base.faults import DELAY_MAX, LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT

@@ -7,8 +7,6 @@ The comparison waits for a few further packets, but never beyond the arrival. Me
 loads the receiver's views, which is most of the cost of a packet.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.holdings import is_held
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,

@@ -3,8 +3,6 @@
 `State.parts` describes the packet that is being sent. `news.py` follows it to its receiver.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.model.loops.backlogs import requeue_backlog
 from swimnomad.sim.model.loops.layout import (

@@ -5,8 +5,6 @@ seven words each and be reference-counted, which costs more than most of the sho
 Integers of any width are read as 64 bits, so arithmetic gives the same results as in Python.
 """
 
-from __future__ import annotations
-
 import ctypes
 import operator
 from typing import Any

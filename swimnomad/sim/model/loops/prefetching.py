@@ -4,8 +4,6 @@ In a large pool, nearly every member that is read misses the cache. One address 
 another read, so the data of a tick is loaded in stages while the ticks before it are handled.
 """
 
-from __future__ import annotations
-
 import ctypes
 
 from swimnomad.sim.model.loops.lanes import entry_at, run_at

@@ -4,8 +4,6 @@ Nearly every round ends with a direct ack. Its ping and its ack are then sampled
 an event. In a quiet pool, where a round can neither fail nor carry news, it is only counted.
 """
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.sim.model.loops.claims import accuser_number, apply_claim, change_health

@@ -5,8 +5,6 @@ tables are counted. Both sides merge when the request arrives. On a slow link, t
 suspicions outrun their refutations, so the views of a periodic exchange then take one more trip.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.backlogs import fill_backlog
 from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_claim
 from swimnomad.sim.model.loops.layout import (

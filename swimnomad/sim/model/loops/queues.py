@@ -5,8 +5,6 @@ messages of one type count as equally long, so each type has its own lane, and a
 them. The broadcasts also include a member's `Backlog`.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.backlogs import (
     NO_CLASS,
     add_to_backlog,

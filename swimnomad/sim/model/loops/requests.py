@@ -1,7 +1,5 @@
 """An operator's requests to a running member: to join, to change its tags, or to force a leave."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast
 from swimnomad.sim.model.loops.layout import (
     ASKED_TO_JOIN,

@@ -1,7 +1,5 @@
 """Time and randomness: the event heaps, the tickers, the timers and the log."""
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.sim.model.loops.layout import (

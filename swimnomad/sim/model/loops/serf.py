@@ -3,8 +3,6 @@
 The rules are those of `membership.py`, `intent_traffic.py` and `user_events.py` in `protocol/serf`.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.holdings import hold, is_held
 from swimnomad.sim.model.loops.layout import (
     DELIVERED,

@@ -1,7 +1,5 @@
 """Frees the slots of the subjects on which all live members agree."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import (
     ALIVE_MESSAGE,
     LISTED_ALIVE,

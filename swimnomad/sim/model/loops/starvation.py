@@ -5,8 +5,6 @@ item is an `ARRIVAL` event, followed by the events that it causes. `WORK` events
 one, so that the tables can grow in between.
 """
 
-from __future__ import annotations
-
 import math
 
 from swimnomad.sim.cpu_limit import COLLECTION, COLLECTION_EVERY, FIRE, READ, SEND, WAKE

@@ -1,7 +1,5 @@
 """Declares the structs and the functions of the model in ordinary, type-checked Python."""
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Callable
 from typing import Annotated, Any, get_args, get_origin, get_type_hints

@@ -1,7 +1,5 @@
 """Counts what the pool sends and, on request, what each member sends."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import Pool
 from swimnomad.sim.model.loops.starvation import note_sent
 from swimnomad.sim.model.loops.structs import loop

@@ -4,8 +4,6 @@ Without Serf there are no user events, so updates use their lane. Each entry has
 update, and they all share one slot.
 """
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.holdings import add_update, hold, holding, is_held, update_of
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (

@@ -1,7 +1,5 @@
 """Reads and changes the members' views, and gives a slot to a member whose views may differ."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.backlogs import is_in_backlog
 from swimnomad.sim.model.loops.layout import (
     ALIVE,

@@ -1,7 +1,5 @@
 """Events that wait for an unknown time: those of a paused member, and packets in a stall."""
 
-from __future__ import annotations
-
 from swimnomad.sim.model.loops.layout import (
     HELD_HEAP,
     INPUT_HEAP,

@@ -1,7 +1,5 @@
 """Guided lessons, one YAML file each; docs/how-to/lab.md describes the format."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any, Literal

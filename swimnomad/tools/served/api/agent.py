@@ -1,7 +1,5 @@
 """The parts of an agent that a simulated process has only for its API: log, events and facade."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property, partial
 from typing import Protocol

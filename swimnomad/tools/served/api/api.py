@@ -1,7 +1,5 @@
 """The Agent API of the nodes of one simulated run."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from functools import partial

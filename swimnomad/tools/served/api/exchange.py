@@ -1,7 +1,5 @@
 """One HTTP request to a simulated agent, and its response as ASGI messages."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import cache

@@ -1,7 +1,5 @@
 """The `Agent` facade of simulated nodes, and the configuration and node records that it shows."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache

@@ -3,8 +3,6 @@
 Two tasks accept the connections of all nodes, since a task for each would double their memory.
 """
 
-from __future__ import annotations
-
 import errno
 import selectors
 import socket

@@ -1,7 +1,5 @@
 """The log files of a served cluster, one for each node."""
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from functools import partial

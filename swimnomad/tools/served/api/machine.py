@@ -1,7 +1,5 @@
 """The nominal machine of a simulated client. It is always idle."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from swimnomad.nomad.api.agents import DiskStats, MemoryStats

@@ -1,7 +1,5 @@
 """The metrics of a simulated node. A real agent always collects them; this does on demand."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Load shedding for the HTTP ports of simulated nodes, which all share one core."""
 
-from __future__ import annotations
-
 import trio
 
 WAITING_MAX = 1000

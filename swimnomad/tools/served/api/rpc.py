@@ -3,8 +3,6 @@
 Errors have the wording of the real RPC layer. A stream asks for each piece in a call of its own.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress

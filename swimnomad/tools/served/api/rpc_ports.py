@@ -4,8 +4,6 @@ The real agent's listener runs on trio, and passes each call to a task of the si
 Calls to a real client take the opposite way.
 """
 
-from __future__ import annotations
-
 import contextvars
 import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """The `Services` of a simulated agent. Whatever would describe a real machine is refused."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 They pause, starve and die with it, and their timeouts follow its clock.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Awaitable, Callable, Coroutine, Sequence

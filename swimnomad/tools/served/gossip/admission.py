@@ -1,7 +1,5 @@
 """Decides which outside members the nodes of a served cluster accept."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.base.names import Address, address_at

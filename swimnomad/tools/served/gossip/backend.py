@@ -1,7 +1,5 @@
 """The `sim` backend of a served cluster, whose time passes by itself, as on real agents."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.faults import FaultTable, LinkFault

@@ -3,8 +3,6 @@
 Packets between two simulated nodes never get here.
 """
 
-from __future__ import annotations
-
 import selectors
 import socket
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """Real TCP connections, each spliced to a connection of the simulated network."""
 
-from __future__ import annotations
-
 import selectors
 import socket
 from contextlib import suppress

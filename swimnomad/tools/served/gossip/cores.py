@@ -1,7 +1,5 @@
 """The gossip cores of served nodes, which look to a real peer like members of its product."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Mapping

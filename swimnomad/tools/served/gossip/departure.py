@@ -4,8 +4,6 @@ If a thousand nodes left through gossip, they would spend minutes on notifying e
 real peer would mark most of them failed first. So each one sends its messages directly.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The outside of a served cluster: its members, and whether they get their replies in time."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from contextlib import closing

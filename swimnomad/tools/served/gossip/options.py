@@ -1,7 +1,5 @@
 """Where a served cluster listens and what it joins, and which clusters can be served."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Render `index.html` for `sweep --limit --report`, as a single file without JavaScript."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """The results of `sweep --limit`, as plain data."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

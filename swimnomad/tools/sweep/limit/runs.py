@@ -1,7 +1,5 @@
 """Executes the runs of one search for each combination of settings."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Iterator
 from contextlib import closing

@@ -12,8 +12,6 @@ The k-th attempt may be wrong with a probability of 5% / (k (k + 1)), so all att
 95% confidence. The bound of an attempt is valid after each run, so a time limit may cut it short.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Generator, Sequence

@@ -1,7 +1,5 @@
 """States the results of `sweep --limit` in sentences and as a table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 

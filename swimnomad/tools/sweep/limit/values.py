@@ -1,7 +1,5 @@
 """The range of `--limit KEY=LOW..HIGH`, and the round values in it that a search may run."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Fake jobs, tested through the HTTP API."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Lists of jobs and related objects, search, and their ACL permissions."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 import trio.testing

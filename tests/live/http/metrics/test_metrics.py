@@ -1,7 +1,5 @@
 """An agent's telemetry at GET /v1/metrics."""
 
-from __future__ import annotations
-
 import math
 import random
 from typing import Any

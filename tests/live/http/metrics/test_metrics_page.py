@@ -1,7 +1,5 @@
 """docs/reference/metrics.md lists exactly the metrics that agents emit."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

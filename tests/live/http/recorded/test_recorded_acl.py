@@ -5,8 +5,6 @@ with the recorded IDs. Status, content type and body must match, except for valu
 recording marks as volatile.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

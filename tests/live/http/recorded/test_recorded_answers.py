@@ -4,8 +4,6 @@ Every exchange in `vectors/nomad-http.json` is replayed. Known differences are l
 their reasons. Everything else must match, except for values that the recording marks as volatile.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

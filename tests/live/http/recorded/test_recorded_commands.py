@@ -4,8 +4,6 @@ The command itself is not run. Each request must get the recorded status, so the
 proceed in the same way. `test_recorded_answers.py` checks the bodies.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

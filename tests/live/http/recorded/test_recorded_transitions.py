@@ -1,7 +1,5 @@
 """Replay a server's lifecycle as observed by two real Nomad servers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

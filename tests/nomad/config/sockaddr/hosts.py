@@ -1,7 +1,5 @@
 """The synthetic hosts on which go-sockaddr's output was recorded."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_interface
 from pathlib import Path

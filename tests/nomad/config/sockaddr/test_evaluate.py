@@ -1,7 +1,5 @@
 """Error messages and resource limits of address templates."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from ipaddress import ip_interface
 

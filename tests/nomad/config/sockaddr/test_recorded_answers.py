@@ -1,7 +1,5 @@
 """Templates give the same output as go-sockaddr on the same host."""
 
-from __future__ import annotations
-
 from swimnomad.nomad.config.sockaddr.evaluate import evaluate
 from swimnomad.nomad.config.sockaddr.rfcs import KNOWN, blocks_of
 from swimnomad.nomad.config.sockaddr.syntax import TemplateError

@@ -1,7 +1,5 @@
 """`cluster up --on sim`, and the other commands on that cluster."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The same requests to real and to simulated agents, before, during and after faults."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

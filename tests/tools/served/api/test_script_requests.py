@@ -1,7 +1,5 @@
 """`Simulation.http` on simulated agents."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Simulated nodes on real ports, through the pytest fixture."""
 
-from __future__ import annotations
-
 import gc
 import socket
 from contextlib import ExitStack

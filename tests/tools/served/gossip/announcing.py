@@ -3,8 +3,6 @@
 It must run in a network namespace that has both.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 

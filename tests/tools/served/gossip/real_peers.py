@@ -5,8 +5,6 @@
 It runs in new network and PID namespaces, so the programs end with it.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Outside members in `cluster`, `run --attach`, `probe`, `diagnose` and the lab."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The gossip ports of simulated nodes, from a minimal outside peer."""
 
-from __future__ import annotations
-
 import random
 import socket
 import zlib

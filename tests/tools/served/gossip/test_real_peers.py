@@ -1,7 +1,5 @@
 """Real programs among simulated nodes, and the examples of the manual."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

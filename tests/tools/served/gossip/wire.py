@@ -1,7 +1,5 @@
 """A minimal outside peer, which speaks memberlist's wire format."""
 
-from __future__ import annotations
-
 import base64
 import os
 import socket

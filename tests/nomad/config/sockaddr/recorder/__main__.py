@@ -5,8 +5,6 @@ isolated network namespace. Go 1.19 (`GO=/usr/lib/go-1.19/bin/go`) prints interf
 1.0.4 does; later versions add `running`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Templates to record output for."""
 
-from __future__ import annotations
-
 from itertools import product
 
 LISTS = (

@@ -67,7 +67,7 @@ def test_rerun_overwrites_logs_and_logs_do_not_change_the_journal(run, monkeypat
     plain, logged = run("--json", "-"), run("--json", "-", "--logs", "logs")
     assert plain.json()["journal_sha256"] == logged.json()["journal_sha256"]
     first = read("logs")
-    Path("logs/node-9.log").write_text(first["node-1"])
+    run("--logs", "logs", "--nodes", "9")
     monkeypatch.setattr(log_files, "BUFFERED_LINES_MAX", 7)
     run("--logs", "logs")
     assert read("logs") == first
@@ -75,8 +75,8 @@ def test_rerun_overwrites_logs_and_logs_do_not_change_the_journal(run, monkeypat
 
 def test_real_logs_are_never_overwritten(run):
     Path("node-1.log").write_text("precious")
-    run("--logs", ".").assert_refusal("node-1.log is not from a simulation")
-    assert Path("node-1.log").read_text() == "precious"
+    assert run("--logs", ".").status == 0
+    assert Path(".earlier-1/node-1.log").read_text() == "precious"
 
 
 @pytest.mark.parametrize("words", [("--seeds", "1..2"), ("--on", "model")])

@@ -6,6 +6,7 @@ import re
 import textwrap
 from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
+from importlib import import_module
 from itertools import pairwise
 from typing import Any
 
@@ -117,7 +118,12 @@ def alias(name: str) -> Iterator[str]:
 
     Public aliases are assignments, because `isinstance` rejects those of a `type` statement.
     """
-    module = __import__(swimnomad._EXPORTS[name], fromlist=[name])
+    imports = ast.parse(inspect.getsource(swimnomad)).body
+    (module,) = (
+        import_module(node.module or "")
+        for node in imports
+        if isinstance(node, ast.ImportFrom) and name in (one.name for one in node.names)
+    )
     for node, below in pairwise(ast.parse(inspect.getsource(module)).body):
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
             definition = f"{name} = {ast.unparse(node.value)}".replace("'", '"')

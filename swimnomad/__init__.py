@@ -7,45 +7,55 @@ This marker keeps pytest from warning if the module was imported before pytest s
 PYTEST_DONT_REWRITE
 """
 
-from importlib import import_module
-
 from swimnomad.base.version import __version__ as __version__
-
-TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of this file.
-
-_EXPORTS = {
-    name: f"swimnomad.{module}"
-    for module, names in {
-        "scripting.cluster": "Cluster",
-        "scripting.simulation": "Simulation",
-        "scripting.session": "ExpectationFailed",
-        "scripting.playback": "NodeInfo",
-        "scripting.driver": "MemberView",
-        "protocol.cluster_views": "OutsideMember OutsideReport",
-        "scripting.generated.options": "ClusterOptions",
-        "scripting.events": "EventRecord EventKind",
-        "scenario.results.result": "Result",
-        "scenario.facts.events": "CheckResult",
-        "scripting.builders": "steps checks",
-        "scripting.arguments": "StepResult StepOptions StepSpec CheckSpec Rate Targets Delay",
-        "scenario.spec.python_values": "Duration",
-        "scenario.run": "run_file",
-        "tools.report.reader": "read_record",
-        "scripting.sweeping": "sweep SweepResult",
-        "scripting.tuning": "tune",
-        "tools.tune.advice": "Advice Option",
-        "tools.tune.scorecard": "Figures",
-        "tools.diagnose.diagnosis": "diagnose Diagnosis",
-        "tools.diagnose.findings": "Finding",
-        "tools.probe.result": "probe ProbeResult ProbedNode ProbedLink",
-        "live.embed.api": "join PendingMember LocalMember AsyncMember BlockingMember",
-        "live.embed.records": "PoolMember MemberStatus PoolEvent MembershipEvent BroadcastEvent "
-        "QueryEvent QueryResult",
-        "nomad.process.events_lost": "EventsLost",
-    }.items()
-    for name in names.split()
-}
-"""The module of each public name. Keep it in sync with the imports below and `__all__`."""
+lazy from swimnomad import errors as errors
+lazy from swimnomad.live.embed.api import (
+    AsyncMember,
+    BlockingMember,
+    LocalMember,
+    PendingMember,
+    join,
+)
+lazy from swimnomad.live.embed.records import (
+    BroadcastEvent,
+    MembershipEvent,
+    MemberStatus,
+    PoolEvent,
+    PoolMember,
+    QueryEvent,
+    QueryResult,
+)
+lazy from swimnomad.nomad.process.events_lost import EventsLost
+lazy from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
+lazy from swimnomad.scenario.facts.events import CheckResult
+lazy from swimnomad.scenario.results.result import Result
+lazy from swimnomad.scenario.run import run_file
+lazy from swimnomad.scenario.spec.python_values import Duration
+lazy from swimnomad.scripting.arguments import (
+    CheckSpec,
+    Delay,
+    Rate,
+    StepOptions,
+    StepResult,
+    StepSpec,
+    Targets,
+)
+lazy from swimnomad.scripting.builders import checks, steps
+lazy from swimnomad.scripting.cluster import Cluster
+lazy from swimnomad.scripting.driver import MemberView
+lazy from swimnomad.scripting.events import EventKind, EventRecord
+lazy from swimnomad.scripting.generated.options import ClusterOptions
+lazy from swimnomad.scripting.playback import NodeInfo
+lazy from swimnomad.scripting.session import ExpectationFailed
+lazy from swimnomad.scripting.simulation import Simulation
+lazy from swimnomad.scripting.sweeping import SweepResult, sweep
+lazy from swimnomad.scripting.tuning import tune
+lazy from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
+lazy from swimnomad.tools.diagnose.findings import Finding
+lazy from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult, probe
+lazy from swimnomad.tools.report.reader import read_record
+lazy from swimnomad.tools.tune.advice import Advice, Option
+lazy from swimnomad.tools.tune.scorecard import Figures
 
 __all__ = [  # noqa: RUF022 - in the order of the reference
     "Cluster",
@@ -99,65 +109,3 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "QueryResult",
     "EventsLost",
 ]
-
-if TYPE_CHECKING:
-    from swimnomad import errors as errors
-    from swimnomad.live.embed.api import (
-        AsyncMember,
-        BlockingMember,
-        LocalMember,
-        PendingMember,
-        join,
-    )
-    from swimnomad.live.embed.records import (
-        BroadcastEvent,
-        MembershipEvent,
-        MemberStatus,
-        PoolEvent,
-        PoolMember,
-        QueryEvent,
-        QueryResult,
-    )
-    from swimnomad.nomad.process.events_lost import EventsLost
-    from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
-    from swimnomad.scenario.facts.events import CheckResult
-    from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.run import run_file
-    from swimnomad.scenario.spec.python_values import Duration
-    from swimnomad.scripting.arguments import (
-        CheckSpec,
-        Delay,
-        Rate,
-        StepOptions,
-        StepResult,
-        StepSpec,
-        Targets,
-    )
-    from swimnomad.scripting.builders import checks, steps
-    from swimnomad.scripting.cluster import Cluster
-    from swimnomad.scripting.driver import MemberView
-    from swimnomad.scripting.events import EventKind, EventRecord
-    from swimnomad.scripting.generated.options import ClusterOptions
-    from swimnomad.scripting.playback import NodeInfo
-    from swimnomad.scripting.session import ExpectationFailed
-    from swimnomad.scripting.simulation import Simulation
-    from swimnomad.scripting.sweeping import SweepResult, sweep
-    from swimnomad.scripting.tuning import tune
-    from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
-    from swimnomad.tools.diagnose.findings import Finding
-    from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult, probe
-    from swimnomad.tools.report.reader import read_record
-    from swimnomad.tools.tune.advice import Advice, Option
-    from swimnomad.tools.tune.scorecard import Figures
-else:  # Hidden from type checkers, which would otherwise accept any misspelled name.
-
-    def __getattr__(name: str) -> object:
-        if name == "errors":
-            return import_module("swimnomad.errors")
-        if name not in _EXPORTS:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        value = globals()[name] = getattr(import_module(_EXPORTS[name]), name)
-        return value
-
-    def __dir__() -> list[str]:
-        return [*__all__, "__version__"]

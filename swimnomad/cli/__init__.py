@@ -19,6 +19,8 @@ from swimnomad.cli.common.escaping import output_escaped
 from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
 from swimnomad.cli.common.pipes import is_broken_pipe, stream_errors_deferred
 from swimnomad.errors import DISK_FULL
+lazy from swimnomad.cli.root import SECTIONS
+lazy from swimnomad.cli.root import root as root_command
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -27,15 +29,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     Args:
         arguments: The arguments after the program name. Defaults to `sys.argv[1:]`.
     """
-    from swimnomad.cli.root import SECTIONS, root
-
     _accept_any_text()
     words = _command_line() if arguments is None else list(arguments)
     # The other commands, such as `monitor`, may print until their reader exits.
     writes_files = bool(words) and words[0] in (*SECTIONS["simulate"], "tls")
     try:
         with stream_errors_deferred() if writes_files else nullcontext(), output_escaped():
-            outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
+            outcome = root_command.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
     except SystemExit:
         # After a broken pipe, Click silences the streams and exits, but it saw only their wrappers.

@@ -2,14 +2,11 @@
 
 import importlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 import click
+lazy from click.shell_completion import CompletionItem
 
 from swimnomad.base.version import __version__
-
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
 
 SECTIONS: Mapping[str, Mapping[str, str]] = {
     "simulate": {
@@ -90,8 +87,6 @@ class LazyGroup(click.Group):
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Complete command names and root options without importing any command."""
-        from click.shell_completion import CompletionItem
-
         found = [
             CompletionItem(name, help=line)
             for name, line in LINES.items()

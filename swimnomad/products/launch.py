@@ -6,16 +6,13 @@ Built-in products and the programs in scenario files are described with the same
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.products.state import load_definition
 from swimnomad.protocol.cluster_events import QueueName
-
-if TYPE_CHECKING:
-    from swimnomad.products.state.views import Member
+lazy from swimnomad.products.state.views import Member
 
 SERF_QUEUE_STATS: Mapping[QueueName, str] = {"intents": "intent_queue", "events": "event_queue"}
 """The key of each queue's depth in Serf's statistics."""

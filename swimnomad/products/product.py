@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Collection, Mapping
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -26,9 +26,7 @@ from swimnomad.protocol.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
 from swimnomad.protocol.swim.config import PROFILES
-
-if TYPE_CHECKING:
-    from swimnomad.products.state.api import StateApi
+lazy from swimnomad.products.state.api import StateApi
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 

@@ -16,6 +16,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.products.launch import Launcher, LeaderSource, MemberSource, Placeholders, expand
 from swimnomad.products.product import Product
+lazy from swimnomad.base.children import scripts_directory  # Most runs have no program.
 
 BUILT_IN = tuple(product.name for product in PRODUCTS if product.launcher)
 """The products that can be started."""
@@ -138,8 +139,6 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
             f"; write the command as a list: [{', '.join(words)}]" if is_command_line else ""
         )
         if "/" not in name:
-            from swimnomad.base.children import scripts_directory  # Most runs have no program.
-
             for directories in (self.env.get("PATH"), scripts_directory()):
                 if path := shutil.which(name, path=directories):
                     return os.path.abspath(path)

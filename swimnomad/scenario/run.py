@@ -40,14 +40,33 @@ from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import release_arrays
+lazy from swimnomad.clusters.api import open_client
+lazy from swimnomad.clusters.docker.engine import ContainerEngine
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.live.hosts import isolation
+lazy from swimnomad.live.hosts.network import TOOLS
+lazy from swimnomad.live.runtime.nurseries import run_interruptible
+lazy from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
+lazy from swimnomad.scenario.backends.attach import describe
+lazy from swimnomad.scenario.backends.attach.backend import attached_agents, with_comparison
+lazy from swimnomad.scenario.backends.compose.backend import compose_agents
+lazy from swimnomad.scenario.backends.hosts.backend import (
+    check_requirements,
+    hosts_agents,
+    in_sandbox,
+)
+lazy from swimnomad.scenario.backends.live import live_agents
+lazy from swimnomad.scenario.backends.model.backend import ModelBackend
+lazy from swimnomad.scenario.backends.sim.backend import SimBackend
+lazy from swimnomad.scenario.running.drill import DrillRun
+lazy from swimnomad.scenario.running.isolation import isolated
+lazy from swimnomad.scenario.running.repeatability import USUAL_CAUSES, repeat_check
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.journal.writer import OnLines
-    from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-    from swimnomad.scenario.backends.model.backend import ModelBackend
     from swimnomad.scenario.backends.sim.application import Application
-    from swimnomad.scenario.backends.sim.backend import Observe, SimBackend
+    from swimnomad.scenario.backends.sim.backend import Observe
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.running.repeatability import Trace
 
@@ -135,9 +154,6 @@ def run_file(
         SwimnomadError: If the cluster to attach is missing, in use, or has faults.
     """
     if attach is not None:
-        from swimnomad.clusters.places.place import AttachOptions
-        from swimnomad.scenario.backends.attach import describe
-
         if on != "sim" or journal_path is not None:
             raise UsageError("attach cannot be combined with on or journal_path")
         keys = None if key_file is None else Path(key_file)
@@ -189,16 +205,12 @@ def build_run[B: Backend](
     stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
     kind: type[Run[B]] = Run
     if scenario.drill:
-        from swimnomad.scenario.running.drill import DrillRun
-
         kind = DrillRun
     return kind(scenario, make_backend(stream), stream, seed, options.checker)
 
 
 def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS) -> Run[SimBackend]:
     """Build a run on `sim`. Pass its coroutines to `SimBackend.complete`."""
-    from swimnomad.scenario.backends.sim.backend import SimBackend
-
     report = options.on_unwritten
     make_backend = partial(
         SimBackend,
@@ -220,8 +232,6 @@ def modelled_run(
     scenario: Scenario, seed: int, options: RunOptions = DEFAULTS
 ) -> Run[ModelBackend]:
     """Build a run on `model`. Pass its coroutines to `ModelBackend.tasks.run`."""
-    from swimnomad.scenario.backends.model.backend import ModelBackend
-
     # Validation has refused the steps that would call the methods which it lacks.
     make_backend = partial(ModelBackend, scenario, seed=seed)  # type: ignore[abstract]
     return build_run(scenario, seed, options, make_backend)
@@ -232,8 +242,6 @@ async def real_run(
     scenario: Scenario, seed: int, options: RunOptions, agents: MakeBackend
 ) -> AsyncIterator[Run[AgentsBackend]]:
     """Build a run on the result of `real_agents`. Close it before leaving the block."""
-    from swimnomad.clusters.api import open_client
-
     async with open_client() as (client, nursery):
         yield build_run(scenario, seed, options, lambda stream: agents(stream, client, nursery))
 
@@ -242,27 +250,17 @@ def real_agents(scenario: Scenario, options: RunOptions) -> AbstractContextManag
     """Prepare a real backend, importing only that one. Use `hosts` only in a sandbox."""
     _check_platform(options.on)
     if options.running is not None:
-        from swimnomad.scenario.backends.attach.backend import attached_agents
-
         return attached_agents(options.running, options.keep_in, logs_waits=options.logs_waits)
     if options.on == "hosts":
-        from swimnomad.scenario.backends.hosts.backend import hosts_agents
-
         return hosts_agents(scenario, options.keep_in)
     if options.on == "compose":
-        from swimnomad.scenario.backends.compose.backend import compose_agents
-
         return compose_agents(options.keep_in)
-    from swimnomad.scenario.backends.live import live_agents
-
     return live_agents(scenario, options.keep_in, options.base)
 
 
 def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Result:
     """Add to a result what the nodes ran, and how an attached cluster was left."""
     if options.running and options.running.comparison:
-        from swimnomad.scenario.backends.attach.backend import with_comparison
-
         result = with_comparison(result, options.running.comparison)
     if changes := launch_changes(scenario):
         result = replace(result, settings={**(result.settings or {}), **changes})
@@ -272,8 +270,7 @@ def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Res
 
 def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     """Run a scenario silently and then with its options, and check that both runs are the same."""
-    from swimnomad.scenario.running.isolation import isolated
-    from swimnomad.scenario.running.repeatability import USUAL_CAUSES, Trace, repeat_check
+    from swimnomad.scenario.running.repeatability import Trace
 
     def traced(options: RunOptions) -> tuple[Result, Trace]:
         trace = Trace()
@@ -321,8 +318,6 @@ def _run_real(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     with real_agents(scenario, options) as agents:
         if options.on != "hosts":
             return _run_on(agents, scenario, seed, options.watched_by, options.on_progress)
-        from swimnomad.scenario.backends.hosts.backend import in_sandbox
-
         work = partial(_run_on, agents, scenario, seed)
         return in_sandbox(work, options.watched_by, options.on_progress)
 
@@ -330,8 +325,6 @@ def _run_real(scenario: Scenario, seed: int, options: RunOptions) -> Result:
 def _run_on(
     agents: MakeBackend, scenario: Scenario, seed: int, observer: RunObserver, progress: OnProgress
 ) -> Result:
-    from swimnomad.live.runtime.nurseries import run_interruptible
-
     async def main() -> Result:
         options = RunOptions(watched_by=observer, on_progress=progress)
         async with real_run(scenario, seed, options, agents) as run:
@@ -348,16 +341,10 @@ def check_machine(on: str, scenario: Scenario | None = None) -> None:
     """
     _check_platform(on)
     if on == "hosts":
-        from swimnomad.live.hosts import isolation
-        from swimnomad.live.hosts.network import TOOLS
-        from swimnomad.scenario.backends.hosts.backend import check_requirements
-
         isolation.check_possible(TOOLS)
         if scenario is not None:
             check_requirements(scenario)
     elif on == "compose":
-        from swimnomad.clusters.docker.engine import ContainerEngine
-
         ContainerEngine.find()
 
 

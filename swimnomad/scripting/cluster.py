@@ -8,9 +8,10 @@ import operator
 import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, get_args
+from typing import Any, Literal, Self, Unpack, get_args
 
 import msgspec
+lazy import httpx
 
 from swimnomad.base.inputs import files_read
 from swimnomad.base.output_kinds import RUN_PAGE, SCENARIO, OutputKind
@@ -49,10 +50,6 @@ from swimnomad.scripting.session import ExpectationFailed, Session
 from swimnomad.tools.report.page import make_page
 from swimnomad.tools.report.record import Ending, RunRecord
 from swimnomad.tools.report.recorder import header_of
-
-if TYPE_CHECKING:
-    import httpx
-
 
 KEYWORDS = (
     "nodes",

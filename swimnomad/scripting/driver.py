@@ -3,9 +3,10 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager, nullcontext
-from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple
+from typing import Any, Concatenate, NamedTuple
 
 from msgspec.structs import replace
+lazy import httpx
 
 from swimnomad.base.node_names import NodeResolver, RaftRoles
 from swimnomad.errors import UsageError
@@ -22,10 +23,6 @@ from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import Script
 from swimnomad.tools.report.record import RecordLine
-
-if TYPE_CHECKING:
-    import httpx
-
 
 type Call[**P, T] = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
 """An async method of `Playback`."""

@@ -4,7 +4,6 @@ import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -18,11 +17,12 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.arguments import given, parse, validate
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.sim_driver import SimDriver
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.backends.sim.app_function import Main
-    from swimnomad.sim.app.member_list import Members
-
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.scenario.backends.sim.app_function import Main
+lazy from swimnomad.scripting.real_driver import RealDriver
+lazy from swimnomad.scripting.worker import Start
+lazy from swimnomad.sim.app.member_list import Members
+lazy from swimnomad.tools.served.gossip.options import PortOptions
 
 UNNAMED_APP = "__main__:app"
 """The `cluster.app` of a function that cannot be imported."""
@@ -74,9 +74,6 @@ def start_cluster(
         lister = None if isinstance(members, str) else members
         return SimDriver(setup, seed, main, lister)
     require_unix("a cluster of real agents")
-    from swimnomad.scripting.real_driver import RealDriver
-    from swimnomad.scripting.worker import Start
-
     return RealDriver(Start(setup, seed, on))
 
 
@@ -85,10 +82,6 @@ def serve_cluster(
 ) -> Driver:
     """Like `start_cluster`, for simulated nodes with real ports."""
     require_unix("a simulated cluster with real ports")
-    from swimnomad.scripting.real_driver import RealDriver
-    from swimnomad.scripting.worker import Start
-    from swimnomad.tools.served.gossip.options import PortOptions
-
     addresses = (join,) if isinstance(join, str) else tuple(join)
     ports = PortOptions(str(listen), addresses, {key: scalar_text(tags[key]) for key in tags})
     setup = replace(with_role_names(setup), has_outside=True)
@@ -114,10 +107,6 @@ def attach_to_cluster(
 ) -> Driver:
     """Return the driver of a running cluster. `given_keys` are the script's keys of `cluster`."""
     require_unix("a cluster of real agents")
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.scripting.real_driver import RealDriver
-    from swimnomad.scripting.worker import Start
-
     options = AttachOptions(
         os.fspath(target),
         program,

@@ -37,6 +37,7 @@ from swimnomad.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.script import Script
+lazy from swimnomad.scenario.backends.hosts.backend import check_requirements
 
 type Reply = outcome.Outcome[object] | worker.Ended
 
@@ -140,8 +141,6 @@ class RealDriver(Driver):
 
     def do(self, step: TimedStep, before: Script) -> Action:
         if self.on == "hosts":
-            from swimnomad.scenario.backends.hosts.backend import check_requirements
-
             alone = replace(self.script.setup, steps=(step,))
             if requirements_of(alone) & {"cgroup", "small-disk"}:
                 raise ConfigError(

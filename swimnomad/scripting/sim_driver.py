@@ -13,11 +13,11 @@ from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import (
-    TYPE_CHECKING,
     Any,
 )
 
 from msgspec.structs import replace
+lazy import httpx
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.app_choice import application_of
@@ -40,17 +40,15 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.scripting.sim_playback import SimPlayback, member_list
 from swimnomad.tools.report.record import RecordLine
-
-if TYPE_CHECKING:
-    import httpx
-
-    from swimnomad.scenario.backends.sim.app_function import Main
-    from swimnomad.scenario.backends.sim.backend import SimBackend
-    from swimnomad.scenario.running.runner import Run
-    from swimnomad.scripting.agent_requests import AgentRequests
-    from swimnomad.scripting.home_thread import HomeThread
-    from swimnomad.scripting.outside import Outside
-    from swimnomad.sim.app.member_list import Members
+lazy from swimnomad.scenario.backends.sim.app_function import FunctionApp, Main
+lazy from swimnomad.scenario.backends.sim.backend import SimBackend
+lazy from swimnomad.scenario.running.runner import Run
+lazy from swimnomad.scripting.agent_requests import AgentRequests
+lazy from swimnomad.scripting.home_thread import HomeThread
+lazy from swimnomad.scripting.http import AppTransport, SimulatedClient
+lazy from swimnomad.scripting.outside import Outside
+lazy from swimnomad.sim.app.member_list import Members
+lazy from swimnomad.tools.served.api.api import HTTP_PORT, api_problem
 
 
 class SimDriver(Driver):
@@ -68,9 +66,6 @@ class SimDriver(Driver):
         self._requests: AgentRequests | None = None
         self._home: HomeThread | None = None
         if setup.cluster.app:
-            from swimnomad.scenario.backends.sim.app_function import FunctionApp
-            from swimnomad.scripting.home_thread import HomeThread
-
             self._home = HomeThread()
             self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
         elif setup.cluster.runs_commands:
@@ -143,8 +138,6 @@ class SimDriver(Driver):
     def http(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
     ) -> httpx.Client:
-        from swimnomad.scripting.http import SimulatedClient
-
         connect = self._connect_to_agent if self.app is None else self._connect_to_app
         url, transport = connect(node, port, options, wait)
         return SimulatedClient(
@@ -154,9 +147,6 @@ class SimDriver(Driver):
     def _connect_to_agent(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
     ) -> tuple[str, httpx.BaseTransport]:
-        from swimnomad.scripting.agent_requests import AgentRequests
-        from swimnomad.tools.served.api.api import HTTP_PORT, api_problem
-
         if problem := api_problem(self.script.setup.cluster):
             raise UsageError(problem)
         if port not in (None, HTTP_PORT) or "verify" in options:
@@ -168,9 +158,6 @@ class SimDriver(Driver):
     def _connect_to_app(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
     ) -> tuple[str, httpx.BaseTransport]:
-        from swimnomad.scripting.http import AppTransport
-        from swimnomad.scripting.outside import Outside
-
         if self._outside is None:
             create = partial(
                 Outside,

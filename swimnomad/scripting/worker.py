@@ -34,6 +34,8 @@ from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback
 from swimnomad.tools.served.gossip.options import PortOptions
+lazy from swimnomad.scenario.backends.attach import describe
+lazy from swimnomad.scripting.served_playback import ServedPlayback
 
 RESULT_TIME = 10.0
 """Seconds to wait for the agents' last figures, before the clean-up."""
@@ -107,15 +109,11 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
     setup, options = start.setup, RunOptions(on=start.on, logs_waits=False)
     with ExitStack() as stack:
         if start.attach is not None:
-            from swimnomad.scenario.backends.attach import describe
-
             running = stack.enter_context(describe.attach(start.attach, "run"))
             setup = fitted_setup(setup, describe.describe(running), start.keys)
             options = replace(options, running=running)
         playback: RealTimePlayback
         if start.ports is not None:
-            from swimnomad.scripting.served_playback import ServedPlayback
-
             playback = ServedPlayback(setup, start.seed, start.ports)
         else:
             agents = start.agents or stack.enter_context(real_agents(setup, options))

@@ -31,11 +31,12 @@ from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 lazy from swimnomad.sim.converged import converge
+lazy from swimnomad.sim.servers.disk import Disk
+lazy from swimnomad.sim.servers.leaving import leave_raft_and_gossip
+lazy from swimnomad.sim.servers.region import Servers
+lazy from swimnomad.sim.servers.server import SimServer
 
 if TYPE_CHECKING:
-    from swimnomad.sim.servers.disk import Disk
-    from swimnomad.sim.servers.region import Servers
-    from swimnomad.sim.servers.server import SimServer
     from swimnomad.sim.servers.settings import RaftSettings
 
 BOOT_SPACING = 0.01
@@ -159,9 +160,7 @@ class SimCluster:
         self.servers: Servers | None = None
         """The Raft servers, or None in a gossip-only cluster."""
         if raft is not None:
-            from swimnomad.sim.servers import region
-
-            self.servers = region.Servers(world, raft, self._force_leave, self.stop)
+            self.servers = Servers(world, raft, self._force_leave, self.stop)
         self.specs: dict[str, NodeSpec] = {}
         self.inherited_addresses: dict[str, Address] = {}
         """The freed address of each node that is about to start with one."""
@@ -275,8 +274,6 @@ class SimCluster:
         self.world.wake()
         command = partial(self.command, name)
         if server := self.server(name):
-            from swimnomad.sim.servers.leaving import leave_raft_and_gossip
-
             leave_raft_and_gossip(server, command, done)
         else:
             command(Leave, lambda _: done())

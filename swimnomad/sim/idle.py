@@ -18,7 +18,6 @@ import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
@@ -32,9 +31,7 @@ from swimnomad.sim.rest import Calm, Part
 from swimnomad.sim.schedule import Jump
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
-
-if TYPE_CHECKING:
-    from swimnomad.sim.servers.idle import IdleServers
+lazy from swimnomad.sim.servers.idle import IdleServers
 
 NODES_PER_CHECK = 100
 """Comparing views takes quadratic time, so it needs one quiet check for this many nodes."""

@@ -12,16 +12,14 @@ process is not silent, because its kernel ends all open connections.
 from collections import deque
 from collections.abc import Callable
 from enum import Enum
-from typing import TYPE_CHECKING, ClassVar, Protocol
+from typing import ClassVar, Protocol
 
 from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.protocol.wire.cache import keep_in_flight
 from swimnomad.sim.network import Endpoint, Network
-
-if TYPE_CHECKING:
-    from swimnomad.sim.packet_log import Way
+lazy from swimnomad.sim.packet_log import Way
 
 SYN_TIMEOUT = 1.0
 """Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""

@@ -3,7 +3,6 @@
 import random
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
-from typing import TYPE_CHECKING
 
 from swimnomad.base.faults import LinkFault, Transport, partition_faults
 from swimnomad.base.names import Address
@@ -14,9 +13,7 @@ from swimnomad.sim.host import Host, Inspector, Observer, core_seed
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import Jump, new_schedule
 from swimnomad.sim.streams import StreamNetwork
-
-if TYPE_CHECKING:
-    from swimnomad.journal.writer import Journal
+lazy from swimnomad.journal.writer import Journal
 
 GOSSIP_PORT = 4648
 HOSTS_MAX = 65_536

@@ -3,7 +3,6 @@
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
@@ -16,14 +15,12 @@ from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTo
 from swimnomad.nomad.state.records import CLIENT, READY
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.serf.events import Status
-
-if TYPE_CHECKING:
-    from swimnomad.tools.served.api.agent import SimAgent
+lazy from swimnomad.tools.served.api.agent import SimAgent
 
 _PARTITION = "partition"
 
 
-class ClusterBase[A: "LiveAgent | SimAgent"](ABC):
+class ClusterBase[A: LiveAgent | SimAgent](ABC):
     """The servers s1, s2, … and the client nodes c1, c2, … of a test."""
 
     def __init__(self, servers: Iterable[str], clients: Iterable[str]) -> None:

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import msgspec
 import trio
@@ -26,9 +26,7 @@ from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig,
 from swimnomad.nomad.state.limits import policy_problem
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.testing.base import ClusterBase, is_ready
-
-if TYPE_CHECKING:
-    from swimnomad.testing.simulated import InProcessSimulation
+lazy from swimnomad.testing.simulated import InProcessSimulation, simulated_cluster
 
 NODES_MAX = 250
 READY_TIME = 30.0
@@ -253,8 +251,6 @@ async def local_cluster(
         raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})
     if on == "sim":
-        from swimnomad.testing.simulated import simulated_cluster
-
         if config or fake_jobs:
             raise UsageError('config and fake_jobs require on="live"')
         _check_voters(count if elects else 0)

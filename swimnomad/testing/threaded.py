@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import trio
 
@@ -12,9 +12,7 @@ from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.testing.cluster import InProcessCluster, local_cluster
-
-if TYPE_CHECKING:
-    from swimnomad.testing.simulated import InProcessSimulation
+lazy from swimnomad.testing.simulated import InProcessSimulation
 
 
 class RunningCluster:

@@ -54,7 +54,7 @@ def test_matching_runs_exit_with_0(
     def run_as_live(scenario: Scenario, seed: int, options) -> Result:
         return msgspec.structs.replace(run_scenario(scenario, seed), backend=options.on)
 
-    monkeypatch.setattr("swimnomad.scenario.run.run_scenario", run_as_live)
+    monkeypatch.setattr("swimnomad.cli.simulate.compare.run_scenario", run_as_live)
     outcome = swimnomad("compare", scenario(tmp_path, KILLS), "--sim-runs", "30")
     assert (outcome.status, outcome.err) == (0, STARTING), outcome.out
     lines = outcome.out.splitlines()

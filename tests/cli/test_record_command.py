@@ -56,7 +56,7 @@ def _stops_when_followed(monkeypatch: pytest.MonkeyPatch) -> None:
         if text.startswith("following "):
             signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("swimnomad.cli.common.output.echo_line", echo_and_interrupt)
+    monkeypatch.setattr("swimnomad.cli.simulate.record.echo_line", echo_and_interrupt)
 
 
 @pytest.fixture

@@ -146,6 +146,7 @@ def test_repro_command_uses_built_in_name(
     shipped = tmp_path / "shipped"
     shipped.mkdir()
     (shipped / "fails.yaml").write_text(FAILS)
+    monkeypatch.setattr("swimnomad.cli.simulate.scenario_file.scenario_names", lambda: ("fails",))
     monkeypatch.setattr(shipped_module, "library_folder", lambda: shipped)
     monkeypatch.setattr(shipped_module, "scenario_names", lambda: ("fails",))
     outcome = swimnomad("run", "fails", "--seeds", "4..5", "--jobs", "1")

@@ -37,7 +37,7 @@ def swimnomad(capsys, monkeypatch, tmp_path):
             signal.raise_signal(signal.SIGINT)
 
     command_line = CommandLine(capsys, monkeypatch)
-    monkeypatch.setattr("swimnomad.cli.common.output.echo_line", echo_and_interrupt)
+    monkeypatch.setattr("swimnomad.cli.simulate.record.echo_line", echo_and_interrupt)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("NOMAD_TOKEN", "nomad-secret")
     monkeypatch.setenv("CONSUL_HTTP_TOKEN", "consul-secret")

@@ -37,14 +37,13 @@ def test_a_script_does_not_import_the_charts():
     assert modules.isdisjoint({"swimnomad.tools.report.epidemic", "xml"})
 
 
-def test_static_and_runtime_exports_match():
+def test_every_imported_name_is_exported():
     tree = ast.parse(Path(swimnomad.__file__).read_text())
-    (block,) = (node for node in tree.body if isinstance(node, ast.If))
-    declared = {name.name: node.module for node in block.body for name in node.names}
-    del declared["errors"]
-    assert declared == swimnomad._EXPORTS
-    assert sorted(declared) == sorted(swimnomad.__all__)
-    assert all(getattr(swimnomad, name) for name in dir(swimnomad))
+    imports = [node for node in tree.body if isinstance(node, ast.ImportFrom)]
+    imported = {name.name for node in imports for name in node.names}
+    assert sorted(imported - {"errors", "__version__"}) == sorted(swimnomad.__all__)
+    assert all(getattr(swimnomad, name) for name in imported)
+    assert python("-c", "import swimnomad; swimnomad.errors.UsageError").returncode == 0
     with pytest.raises(AttributeError):
         swimnomad.Simulaton  # noqa: B018
 

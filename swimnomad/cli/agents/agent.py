@@ -13,6 +13,10 @@ from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.agents.nomad_flags import NOMAD_KEYS, nomad_flags
 from swimnomad.cli.common.options import Decorator, option, option_reader, positive_seconds
 from swimnomad.errors import ConfigError
+lazy from swimnomad.base.platforms import require_unix
+lazy from swimnomad.live.agent.program import run_agent
+lazy from swimnomad.nomad.config.load import load_config
+lazy from swimnomad.protocol.wire.labels import label_bytes
 
 KEYS = dict(NOMAD_KEYS)
 """The configuration key that each option sets."""
@@ -33,8 +37,6 @@ def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:
 
 @option_reader
 def _label(text: str) -> str:
-    from swimnomad.protocol.wire.labels import label_bytes
-
     label_bytes(text)
     return text
 
@@ -169,9 +171,6 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
     SIGTERM stop the agent immediately with status 1, or with status 0 if it is configured to leave
     gracefully first.
     """
-    from swimnomad.base.platforms import require_unix
-    from swimnomad.nomad.config.load import load_config
-
     require_unix("the agent")
     flags = flag_settings(given)
     loaded = load_config(files, flags, dev=dev)
@@ -191,10 +190,9 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
         click.echo(f"==> {warning}", err=True)
     # Imports create little garbage, and collecting during them would add 5% to the startup time.
     gc.disable()
-    from swimnomad.live.agent.program import run_agent
-
+    run = run_agent  # This first use imports the agent.
     gc.enable()
-    return run_agent(loaded.config, lambda: load_config(files, flags, dev=dev).config)
+    return run(loaded.config, lambda: load_config(files, flags, dev=dev).config)
 
 
 def flag_settings(given: Mapping[str, object]) -> dict[str, object]:

@@ -3,7 +3,8 @@
 import functools
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
+lazy import time
 
 import click
 
@@ -12,12 +13,17 @@ from swimnomad.cli.agents.cluster_targets import partition_sides, select_nodes
 from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
 from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError, UsageError, error_text
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.live.cluster.stored import StoredCluster
-    from swimnomad.live.logs.log_tail import LogReader
+lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
+lazy from swimnomad.cli.common.output import echo_line
+lazy from swimnomad.cli.operate.fault_text import effects_of, hosts_of
+lazy from swimnomad.clusters.baseline import compare_with_baseline
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.clusters.places.local.base import LocalPlace
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.live.cluster import registry
+lazy from swimnomad.live.cluster.stored import StoredCluster
+lazy from swimnomad.live.logs.log_tail import LogReader
+lazy from swimnomad.live.runtime.open_files import allow_open_files
 
 LINES = 20
 FOLLOW_INTERVAL = 0.1
@@ -47,9 +53,6 @@ def cluster_options(
     def decorate(command: _Command) -> _Command:
         @functools.wraps(command)
         def run(*, base: str | None, attach: AttachOptions | None, **given: object) -> object:
-            from swimnomad.cli.common.interrupts import endings_as_interrupts
-            from swimnomad.clusters.places.place import AttachOptions
-
             if attach is not None and base is not None:
                 raise click.UsageError("--base cannot be combined with --attach")
             options = attach or AttachOptions(f"local:{base or ''}")
@@ -100,9 +103,6 @@ def add(*, nodes: int | None, clients: int, base: str | None) -> None:
     They get the next names and addresses, and the settings of `cluster up`. They stay until
     `cluster down`. To grow a Compose project, use `docker compose up --scale`.
     """
-    from swimnomad.cli.common.interrupts import endings_as_interrupts
-    from swimnomad.clusters.places.local.base import LocalPlace
-
     servers = int(not clients) if nodes is None else nodes
     if not servers + clients:
         raise click.UsageError("--nodes or --clients must be at least 1")
@@ -173,9 +173,6 @@ def heal(*, cluster: RunningCluster) -> None:
     This also cleans up after a run with --attach that was killed, or that had --keep-faults. It
     then waits until the cluster is as it was before that run, and fails if a difference remains.
     """
-    from swimnomad.cli.common.output import echo_line
-    from swimnomad.clusters.baseline import compare_with_baseline
-
     if cluster.selected:
         raise click.UsageError("heal undoes the faults of all datacenters; omit --datacenter")
 
@@ -199,16 +196,12 @@ def heal(*, cluster: RunningCluster) -> None:
 
 def echo_faults(label: str, faults: Sequence[str]) -> None:
     """Print a line for each fault, or one line for many."""
-    from swimnomad.cli.common.output import echo_line
-
     for line in faults if len(faults) <= LISTED_MAX else [abbreviated(faults)]:
         echo_line(f"{label}: {line}")
 
 
 async def fault_lines(cluster: RunningCluster) -> list[str]:
     """Describe all active faults, including those of `faults set`."""
-    from swimnomad.cli.operate.fault_text import effects_of, hosts_of
-
     if cluster.is_read_only:
         return []
     return cluster.faults.describe() + [
@@ -220,8 +213,6 @@ async def fault_lines(cluster: RunningCluster) -> list[str]:
 
 @contextmanager
 def _local(base: str | None, use: Literal["change", "read"]) -> Iterator[RunningCluster]:
-    from swimnomad.clusters.places.place import AttachOptions
-
     with attached(AttachOptions(f"local:{base or ''}"), use) as cluster:
         assert cluster is not None
         yield cluster
@@ -288,9 +279,6 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
 
     Without NAME, shows the logs of all agents, including those that have stopped.
     """
-    from swimnomad.live.cluster import registry
-    from swimnomad.live.runtime.open_files import allow_open_files
-
     cluster = registry.find(base)
     chosen = list(dict.fromkeys(names or cluster.nodes))
     if not cluster.nodes.keys() >= set(chosen):  # Plain names also work if the simulator is gone.
@@ -315,8 +303,6 @@ COMMANDS = (add, restart, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: StoredCluster, name: str, lines: int) -> LogReader:
-    from swimnomad.live.logs.log_tail import LogReader
-
     path = cluster.log_path(name)
     try:
         return LogReader(path, lines)
@@ -332,8 +318,6 @@ def _echo_logs(readers: dict[str, LogReader]) -> None:
 
 def _follow(cluster: StoredCluster, readers: dict[str, LogReader]) -> None:
     """Print new log lines until the cluster is stopped."""
-    import time
-
     while cluster.is_remembered():
         time.sleep(FOLLOW_INTERVAL)
         _echo_logs(readers)

@@ -3,16 +3,15 @@
 import random
 from collections.abc import Collection, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
 from swimnomad.base.prose import natural_order
 from swimnomad.errors import ClusterRefusal
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.base.names import OUTSIDE
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.scenario.spec.targets import NodePlaces, is_glob, is_random, resolve
 
 
 def select_nodes(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> list[str]:
@@ -24,8 +23,6 @@ def select_nodes(cluster: RunningCluster, names: Sequence[str], **refusals: str)
         UsageError: The cluster has no such node.
         ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
     """
-    from swimnomad.scenario.spec.targets import is_glob, is_random
-
     resolver = resolver_of(cluster)
     resolved: list[str] = []
     for name in names:
@@ -48,8 +45,6 @@ def _expand(
     cluster: RunningCluster, target: str, taken: Collection[str], excluded: Collection[str]
 ) -> list[str]:
     """Resolve a glob or a random pick among the nodes whose condition is not `excluded`."""
-    from swimnomad.scenario.spec.targets import NodePlaces, resolve
-
     nodes = cluster.roster.nodes
     servers = (name for name, node in nodes.items() if node.is_server)
     places = NodePlaces({name: node.pool for name, node in nodes.items()}, servers)
@@ -92,8 +87,6 @@ async def _read_roles(cluster: RunningCluster) -> dict[str, RaftRoles]:
 
 def partition_sides(cluster: RunningCluster, names: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return the named nodes and all others. The outside members are together on one side."""
-    from swimnomad.base.names import OUTSIDE
-
     outside = cluster.place.outside()
     members = outside.members if outside else ()
     aliases = {OUTSIDE, *(member.name for member in members)} if outside else set()

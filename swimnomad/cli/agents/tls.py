@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import click
 
@@ -12,10 +12,9 @@ from swimnomad.base.output_kinds import CERTIFICATE, PRIVATE_KEY
 from swimnomad.base.outputs import Output, OutputFile, check_outputs, write_output
 from swimnomad.cli.common.options import json_option, option
 from swimnomad.errors import OperationError, UsageError, error_text
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import Answers
-    from swimnomad.live.tls.authority import KeyPair, Validity
+lazy from swimnomad.cli.common.client import Answers
+lazy from swimnomad.live.tls import authority as certificates
+lazy from swimnomad.live.tls.authority import KeyPair, Validity
 
 DAYS = click.IntRange(min=1)
 DIRECTORY = click.Path(file_okay=False, path_type=Path)
@@ -73,9 +72,7 @@ def create_authority(
     Writes `<domain>-agent-ca.pem` and `<domain>-agent-ca-key.pem`. Anyone with the key can issue
     certificates that all agents trust.
     """
-    from swimnomad.live.tls import authority
-
-    made = authority.create_authority(_validity(days), common_name=common_name, domain=domain)
+    made = certificates.create_authority(_validity(days), common_name=common_name, domain=domain)
     stem = f"{_file_part('--domain', domain)}-agent-ca"
     saved = _save(out, stem, made, force=force)
     yield from _report(saved, made)
@@ -120,19 +117,17 @@ def create_certificate(
     `<region>-<role>-<domain>-key.pem`. The certificate is valid for `<role>.<region>.<domain>`,
     localhost and 127.0.0.1. Anyone with a server certificate and its key can join as a server.
     """
-    from swimnomad.live.tls import authority
-
     if len(roles) != 1:
         raise click.UsageError("exactly one of --server, --client and --cli is required")
     stem = f"{_file_part('--region', region)}-{roles[0]}-{_file_part('--domain', domain)}"
-    signer = authority.KeyPair(
+    signer = KeyPair(
         _read("--ca", ca or out / f"{domain}-agent-ca.pem"),
         _read("--key", key or out / f"{domain}-agent-ca-key.pem"),
     )
-    made = authority.create_certificate(
+    made = certificates.create_certificate(
         signer,
         _validity(days),
-        role=authority.CertificateRole(roles[0]),
+        role=certificates.CertificateRole(roles[0]),
         region=region,
         domain=domain,
         dns_names=names,
@@ -150,8 +145,6 @@ class Saved(NamedTuple):
 
 
 def _validity(days: int) -> Validity:
-    from swimnomad.live.tls.authority import Validity
-
     return Validity.days(datetime.now(UTC), days)
 
 

@@ -1,12 +1,10 @@
 """Parsing of agent addresses given on the command line."""
 
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.base.names import Address
+lazy from swimnomad.base.names import Address
+lazy from swimnomad.clusters.observing.serf_rpc import PORT
 
 
 def read_agent_url(value: str) -> str:
@@ -35,9 +33,6 @@ def read_serf_address(value: str) -> Address:
     Raises:
         UsageError: If the address is invalid.
     """
-    from swimnomad.base.names import Address
-    from swimnomad.clusters.observing.serf_rpc import PORT
-
     try:
         parts = urlsplit(f"//{value}")
         host, port = parts.hostname, parts.port

@@ -4,7 +4,7 @@ import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,13 +12,15 @@ from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.options import is_given, option
 from swimnomad.clusters.places.catalog import PLACES
 from swimnomad.errors import ClusterRefusal
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.places.place import AttachOptions, Use
-    from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.spec.initial_conditions import AttachedCluster
-    from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.base.prose import abbreviated, plural
+lazy from swimnomad.cli.common.output import echo_line, echo_wrapped
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.clusters.places.place import AttachOptions, Use
+lazy from swimnomad.scenario.backends.attach.describe import attach, describe
+lazy from swimnomad.scenario.backends.attach.like import read_likeness
+lazy from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
 
 Command = Callable[..., Any]
 trust_members_option = option(
@@ -81,8 +83,6 @@ def attach_options(*added: str, shared: tuple[str, ...] = ()) -> Callable[[Comma
                     raise click.UsageError(f"--{name.replace('_', '-')} requires --attach")
                 return command(attach=None, **given)
             require_unix("--attach")
-            from swimnomad.clusters.places.place import AttachOptions
-
             if not attach:
                 raise click.BadParameter("expected a target, got nothing", param_hint="--attach")
             values |= {name: given[name] for name in shared}
@@ -112,15 +112,11 @@ def read_like(target: str | None) -> Likeness | None:
     if not target:
         raise click.BadParameter("expected a target, got nothing", param_hint="--like")
     require_unix("--like")
-    from swimnomad.scenario.backends.attach.like import read_likeness
-
     return read_likeness(target)
 
 
 def echo_notes(scenario: Scenario) -> None:
     """Print the notes of `--like` to standard error."""
-    from swimnomad.cli.common.output import echo_wrapped
-
     for note in scenario.notes:
         echo_wrapped(note, err=True)
 
@@ -148,8 +144,6 @@ def attached(
     if options is None:
         yield None
         return
-    from swimnomad.scenario.backends.attach.describe import attach
-
     with attach(options, use, scenario) as running:
         try:
             yield running
@@ -165,16 +159,11 @@ def described(running: RunningCluster | None) -> AttachedCluster | None:
     """Describe a cluster for a scenario, if there is one; see `describe`."""
     if running is None:
         return None
-    from swimnomad.scenario.backends.attach.describe import describe
-
     return describe(running)
 
 
 def echo_cluster(backend: str, attached: AttachedCluster | None) -> None:
     """Say on standard error which real cluster is about to get faults."""
-    from swimnomad.base.prose import abbreviated, plural
-    from swimnomad.cli.common.output import echo_line
-
     text = f"Starting a new cluster on {backend}; --attach uses one that is already running."
     if attached is not None:
         count, program = plural(len(attached.members), "node"), attached.cluster.main_program.title

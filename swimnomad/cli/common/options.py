@@ -4,18 +4,19 @@ import functools
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
+lazy from click.parser import _OptionParser
 
 from swimnomad.cli.common.addresses import read_agent_url
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from click.parser import _OptionParser
-
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.base.durations import duration_text, parse_duration
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.output import json_text
+lazy from swimnomad.clusters.trust import Trust
+lazy from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 
 DEFAULT_ADDRESS = "http://127.0.0.1:4646"
 
@@ -58,9 +59,6 @@ def option_reader[Given, Read](read: Callable[[Given], Read]) -> Callable[..., R
 
 def option_seconds(text: str) -> float:
     """Parse a duration in Go syntax (`-1.5h`) or scenario syntax (`5min`) into seconds."""
-    from swimnomad.base.durations import parse_duration
-    from swimnomad.scenario.spec.units import comma_advice, duration_seconds
-
     if advice := comma_advice(text):
         raise UsageError(f"a number cannot contain a comma, got {text!r}; {advice}")
     seconds = duration_seconds(text)
@@ -71,8 +69,6 @@ def option_seconds(text: str) -> float:
 @option_reader
 def go_duration(text: str) -> str:
     """Return a duration in the Go syntax that agents accept."""
-    from swimnomad.base.durations import duration_text
-
     return text and duration_text(option_seconds(text))
 
 
@@ -177,8 +173,6 @@ def print_answers(answers: Iterator[Any], *, as_json: bool) -> None:
     """Run a command's generator. Print its first value as JSON, or let it print text."""
     for answer in answers:
         if as_json:
-            from swimnomad.cli.common.output import json_text
-
             click.echo(json_text(answer) if isinstance(answer, dict) else answer.text())
             break
 
@@ -207,9 +201,6 @@ def agent_options(command: Callable[..., object]) -> Callable[..., object]:
         tls_skip_verify: bool,
         **rest: object,
     ) -> object:
-        from swimnomad.cli.common.client import AgentClient
-        from swimnomad.clusters.trust import Trust
-
         trust = Trust(ca_cert, client_cert, client_key, tls_skip_verify, tls_server_name)
         agent: AgentClient
         with closing(AgentClient(address, token=token, region=region, trust=trust)) as agent:

@@ -5,15 +5,15 @@ import shutil
 import sys
 import textwrap
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import click
+lazy import msgspec
+lazy from rich.console import Console
+lazy from rich.table import Table
+lazy from rich.text import Text
 
 from swimnomad.base.texts import printable
-
-if TYPE_CHECKING:
-    from rich.console import Console
-    from rich.text import Text
+lazy from swimnomad.cli.common.rich_console import EscapingConsole
 
 STATUS_STYLES: Mapping[str, str] = {
     "alive": "green",
@@ -37,8 +37,6 @@ _CODE = re.compile("`[^`]*`")
 
 def json_text(value: object) -> str:
     """Return a value as JSON, indented like an agent's responses."""
-    import msgspec
-
     return msgspec.json.format(msgspec.json.encode(value), indent=4).decode()
 
 
@@ -72,15 +70,11 @@ def _unbroken_if_it_has_a_url(code: re.Match[str]) -> str:
 
 def console() -> Console:
     """Return a Rich console for standard output, without colour in pipes or if NO_COLOR is set."""
-    from swimnomad.cli.common.rich_console import EscapingConsole
-
     return EscapingConsole(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
 def styled(status: str) -> Text:
     """Return a member or node status as coloured text."""
-    from rich.text import Text
-
     return Text(printable(status), style=STATUS_STYLES.get(status, ""))
 
 
@@ -92,9 +86,6 @@ def echo_table(
     As in `nomad`, long rows are left for the terminal to wrap, because an ID wrapped inside its
     column cannot be copied. Set `folds` to wrap inside the columns instead, which suits prose.
     """
-    from rich.table import Table
-    from rich.text import Text
-
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
     # Text, not str: rich would read `[x]` in a name as markup.
     for heading in headings:

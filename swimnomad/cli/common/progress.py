@@ -10,15 +10,24 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
-from typing import TYPE_CHECKING
+
+lazy from rich.console import Console
+lazy from rich.progress import (
+    BarColumn,
+    MofNCompleteColumn,
+    Progress,
+    ProgressColumn,
+    SpinnerColumn,
+    TaskID,
+    TextColumn,
+    TimeElapsedColumn,
+    TimeRemainingColumn,
+)
+lazy from rich.text import Text
 
 from swimnomad.cli.common.escaping import escaping
-
-if TYPE_CHECKING:
-    from rich.console import Console
-    from rich.progress import Progress, ProgressColumn, TaskID
-
-    from swimnomad.scenario.facts.events import Outcome
+lazy from swimnomad.cli.common.rich_console import EscapingConsole
+lazy from swimnomad.scenario.facts.events import Outcome
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
 """Width of the fixed part of the display, for a single run and for multiple runs."""
@@ -94,8 +103,6 @@ class _AboveBar(io.TextIOBase):
 
     def write(self, text: str) -> int:
         """Buffer `text` and print any complete lines."""
-        from rich.text import Text
-
         *lines, self._partial = (self._partial + text).split("\n")
         for line in lines:
             self._console.print(Text.from_ansi(line), soft_wrap=True)
@@ -110,10 +117,6 @@ class _AboveBar(io.TextIOBase):
 @contextmanager
 def progress_bar(*columns: ProgressColumn) -> Iterator[Progress]:
     """Show a progress bar on standard error. Lines printed in the block appear above it."""
-    from rich.progress import Progress
-
-    from swimnomad.cli.common.rich_console import EscapingConsole
-
     console = EscapingConsole(file=sys.stderr)
     bar = Progress(
         *columns, console=console, redirect_stdout=False, redirect_stderr=False, transient=True
@@ -143,15 +146,6 @@ def run_progress(total: int, *, prints_results: bool = False) -> Iterator[RunPro
     if not sys.stderr.isatty() or (prints_results and _stdout_is_pipe()):
         yield RunProgress()
         return
-    from rich.progress import (
-        BarColumn,
-        MofNCompleteColumn,
-        SpinnerColumn,
-        TextColumn,
-        TimeElapsedColumn,
-        TimeRemainingColumn,
-    )
-
     many: tuple[ProgressColumn, ...] = (
         BarColumn(bar_width=20),  # Leave space for the status text.
         MofNCompleteColumn(),

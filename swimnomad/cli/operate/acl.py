@@ -1,14 +1,10 @@
 """`swimnomad acl`: manage the ACL policies and tokens of a region."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options
 from swimnomad.cli.operate import acl_policy, acl_token
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
 
 
 @click.group("acl")

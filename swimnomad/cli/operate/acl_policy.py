@@ -1,15 +1,15 @@
 """`swimnomad acl policy`: manage ACL policies."""
 
-from typing import IO, TYPE_CHECKING
+from typing import IO
 from urllib.parse import quote
 
 import click
 
 from swimnomad.base.texts import decode_text
 from swimnomad.cli.common.options import agent_options, option
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_pairs, echo_table
+lazy from swimnomad.nomad.api.acl import ListedPolicy, Policy
 
 
 @click.group("policy")
@@ -43,9 +43,6 @@ def apply(*, agent: AgentClient, name: str, rules: IO[bytes], description: str) 
 @agent_options
 def list_all(*, agent: AgentClient) -> Answers:
     """List all policies."""
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.acl import ListedPolicy
-
     answer = agent.get("/v1/acl/policies")
     yield answer
     rows = [(policy.name, policy.description) for policy in answer.read(tuple[ListedPolicy, ...])]
@@ -60,9 +57,6 @@ def list_all(*, agent: AgentClient) -> Answers:
 @agent_options
 def info(*, agent: AgentClient, name: str) -> Answers:
     """Show one policy."""
-    from swimnomad.cli.common.output import echo_pairs
-    from swimnomad.nomad.api.acl import Policy
-
     answer = agent.get(_path(name))
     yield answer
     policy = answer.read(Policy)

@@ -1,14 +1,14 @@
 """`swimnomad acl token`: manage ACL tokens."""
 
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 import click
 
 from swimnomad.cli.common.options import agent_options, option, option_reader, option_seconds
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
+lazy from swimnomad.base.durations import duration_text
+lazy from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_pairs, echo_table, go_text
+lazy from swimnomad.nomad.api.acl import ListedToken, Token
 
 
 @click.group("token")
@@ -24,9 +24,6 @@ def _path(accessor_id: str) -> str:
 
 def show(answer: AgentAnswer) -> Answers:
     """Print a token with its secret."""
-    from swimnomad.cli.common.output import echo_pairs
-    from swimnomad.nomad.api.acl import Token
-
     yield answer
     token = answer.read(Token)
     is_management = token.type == "management"
@@ -48,8 +45,6 @@ def show(answer: AgentAnswer) -> Answers:
 
 @option_reader
 def _check_ttl(value: str) -> str:
-    from swimnomad.base.durations import duration_text
-
     if value and option_seconds(value) <= 0:
         raise click.BadParameter(f"must be greater than 0s, got {value}")
     return value and duration_text(option_seconds(value))
@@ -99,9 +94,6 @@ def create(
 @agent_options
 def list_all(*, agent: AgentClient) -> Answers:
     """List all tokens, without their secrets."""
-    from swimnomad.cli.common.output import echo_table, go_text
-    from swimnomad.nomad.api.acl import ListedToken
-
     answer = agent.get("/v1/acl/tokens")
     yield answer
     rows = [

@@ -1,14 +1,11 @@
 """`swimnomad event`: send a user event to all members."""
 
 import os
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.options import agent_options, option
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
 
 
 @click.command("event")

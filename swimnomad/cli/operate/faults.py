@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 from urllib.parse import quote
 
 import click
@@ -11,10 +11,15 @@ from swimnomad.base.suggestions import did_you_mean
 from swimnomad.base.texts import decode_text
 from swimnomad.cli.common.options import agent_options, option, option_reader
 from swimnomad.errors import OperationError, UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.base.faults import Latency, LinkFault
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.base.fault_json import fault_from_json, fault_to_json
+lazy from swimnomad.base.faults import Latency, LinkFault
+lazy from swimnomad.base.names import ip_of_host
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table
+lazy from swimnomad.cli.operate.fault_text import effects_of, hosts_of
+lazy from swimnomad.nomad.api.answers import Removed
+lazy from swimnomad.nomad.api.status import Members
+lazy from swimnomad.scenario.spec.units import parse_duration, parse_share
 
 PATH = "/v1/swimnomad/faults"
 EXAMPLE = "swimnomad faults set slow --loss 20% --delay 50ms --to 127.0.0.2"
@@ -31,10 +36,6 @@ def command(*, agent: AgentClient) -> Answers:
     agent sends or receives, so that you can test a live cluster. The agent must be started with
     --allow-faults.
     """
-    from swimnomad.base.faults import LinkFault
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.cli.operate.fault_text import effects_of, hosts_of
-
     answer = agent.get(PATH)
     yield answer
     rows = [
@@ -50,15 +51,11 @@ def command(*, agent: AgentClient) -> Answers:
 
 @option_reader
 def _read_rate(text: str) -> float:
-    from swimnomad.scenario.spec.units import parse_share
-
     return parse_share(text)
 
 
 @option_reader
 def _read_duration(text: str) -> float:
-    from swimnomad.scenario.spec.units import parse_duration
-
     return parse_duration(text)
 
 
@@ -109,9 +106,6 @@ def set_fault(
 
     For example: swimnomad faults set slow --loss 20% --delay 50ms --to 127.0.0.2
     """
-    from swimnomad.base.fault_json import fault_to_json
-    from swimnomad.cli.operate.fault_text import effects_of, hosts_of
-
     path = _path(name)
     if file is None:
         fault = _from_options(agent, given)
@@ -128,8 +122,6 @@ def set_fault(
 @agent_options
 def clear(*, agent: AgentClient, names: tuple[str, ...]) -> Answers:
     """Remove the named faults, or all faults if no name is given."""
-    from swimnomad.nomad.api.answers import Removed
-
     paths = [_path(name) for name in dict.fromkeys(names)] or [PATH]
     if names:
         known = agent.get(PATH).read(dict[str, Any])
@@ -152,8 +144,6 @@ def _path(name: str) -> str:
 
 
 def _from_file(file: IO[bytes]) -> LinkFault:
-    from swimnomad.base.fault_json import fault_from_json
-
     text = decode_text(file.read(), file.name)
     try:
         return fault_from_json(text.encode())
@@ -162,8 +152,6 @@ def _from_file(file: IO[bytes]) -> LinkFault:
 
 
 def _from_options(agent: AgentClient, given: Mapping[str, Any]) -> LinkFault:
-    from swimnomad.base.faults import LinkFault
-
     latency = _latency(given["delay"], given["jitter"])
     udp_rates = {word: rate for word in RATES if (rate := given[word])}
     if not (given["block"] or latency or udp_rates):
@@ -182,8 +170,6 @@ def _from_options(agent: AgentClient, given: Mapping[str, Any]) -> LinkFault:
 
 
 def _latency(delay: float | None, jitter: float | None) -> Latency | None:
-    from swimnomad.base.faults import Latency
-
     if not jitter:
         return Latency("constant", delay) if delay else None
     if delay is None or jitter > delay:
@@ -193,9 +179,6 @@ def _latency(delay: float | None, jitter: float | None) -> Latency | None:
 
 def _addresses(agent: AgentClient, others: Sequence[str]) -> Iterator[str]:
     """Yield the IP address for each --to value, resolving names such as `s2` or `s2.global`."""
-    from swimnomad.base.names import ip_of_host
-    from swimnomad.nomad.api.status import Members
-
     for other in others:
         try:
             ip_of_host(other)

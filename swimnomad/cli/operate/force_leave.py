@@ -1,15 +1,13 @@
 """`swimnomad force-leave`: force a failed member into the left state and verify the result."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.cli.common.options import agent_options, option
 from swimnomad.errors import OperationError
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.output import echo_line, json_text
+lazy from swimnomad.nomad.api.status import Members
 
 
 @click.command("force-leave")
@@ -22,8 +20,6 @@ def command(*, agent: AgentClient, as_json: bool, name: str, prune: bool) -> Non
     NAME is the full member name, such as `web1.global`. A member that is still alive refutes the
     leave and remains in the cluster.
     """
-    from swimnomad.cli.common.output import echo_line, json_text
-
     # The agent reports success even for an unknown name, so check the list before and after.
     before = _statuses(agent)
     if name not in before:
@@ -55,7 +51,5 @@ def command(*, agent: AgentClient, as_json: bool, name: str, prune: bool) -> Non
 
 
 def _statuses(agent: AgentClient) -> dict[str, str]:
-    from swimnomad.nomad.api.status import Members
-
     listed = agent.get("/v1/agent/members").read(Members).members
     return {member.name: member.status for member in listed}

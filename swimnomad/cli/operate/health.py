@@ -1,14 +1,13 @@
 """`swimnomad health`: check the health of an agent."""
 
-from typing import TYPE_CHECKING
-
 import click
+lazy from rich.text import Text
 
 from swimnomad.cli.common.failures import CheckFailed
 from swimnomad.cli.common.options import agent_options
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.output import echo_table
+lazy from swimnomad.nomad.api.answers import RoleHealth
 
 
 @click.command("health")
@@ -18,11 +17,6 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
 
     Exit status: 0 if every enabled role (server, client) is healthy, 1 otherwise.
     """
-    from rich.text import Text
-
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.answers import RoleHealth
-
     answer = agent.get("/v1/agent/health", accept=(500,))
     roles = sorted(answer.read(dict[str, RoleHealth]).items())
     if as_json:

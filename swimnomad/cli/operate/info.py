@@ -1,14 +1,13 @@
 """`swimnomad info`: show an agent's statistics."""
 
-from typing import TYPE_CHECKING
-
 import click
+lazy from rich.text import Text
 
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.options import agent_options
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import console, echo_line
+lazy from swimnomad.nomad.api.answers import Self
 
 
 @click.command("info")
@@ -18,11 +17,6 @@ def command(*, agent: AgentClient) -> Answers:
 
     With --json, prints the agent's full response: its configuration, member record and statistics.
     """
-    from rich.text import Text
-
-    from swimnomad.cli.common.output import console, echo_line
-    from swimnomad.nomad.api.answers import Self
-
     answer = agent.get("/v1/agent/self")
     yield answer
     screen = console()

@@ -1,15 +1,11 @@
 """`swimnomad join`: join an agent to a cluster."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options
 from swimnomad.errors import OperationError
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
-
+lazy from swimnomad.cli.common.client import AgentClient, one_line
+lazy from swimnomad.nomad.api.answers import Joined
 
 NOT_REACHED = (
     "Failed to resolve",
@@ -32,9 +28,6 @@ def command(*, agent: AgentClient, as_json: bool, addresses: tuple[str, ...]) ->
     ADDR is the gossip address of another agent: HOST, HOST:PORT or [IPV6]:PORT (default port 4648).
     The join succeeds if at least one address responds.
     """
-    from swimnomad.cli.common.client import one_line
-    from swimnomad.nomad.api.answers import Joined
-
     if "" in addresses:
         raise click.UsageError("ADDR is empty: expected HOST, HOST:PORT or [IPV6]:PORT")
     answer = agent.write("/v1/agent/join", [("address", address) for address in addresses])

@@ -1,16 +1,16 @@
 """`swimnomad keyring`: manage the gossip encryption keys of a running cluster."""
 
 import re
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options
 from swimnomad.errors import KeyringError, OperationError
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_line, echo_table
+lazy from swimnomad.nomad.api.answers import Keys
+lazy from swimnomad.protocol.gossip_keys import decode_key
 
 PATH = "/v1/agent/keyring"
 ALL_FAILED = re.compile(r"\b(\d+)/\1 nodes reported failure")
@@ -38,9 +38,6 @@ def command() -> None:
 @agent_options
 def list_keys(*, agent: AgentClient) -> Answers:
     """List the keys and how many members have each."""
-    from swimnomad.cli.common.output import echo_line, echo_table
-    from swimnomad.nomad.api.answers import Keys
-
     try:
         answer = agent.get(f"{PATH}/list")
     except ReadFailed as error:
@@ -83,8 +80,6 @@ def remove(*, agent: AgentClient, key: str) -> Answers:
 
 
 def _change(agent: AgentClient, operation: str, key: str) -> AgentAnswer:
-    from swimnomad.protocol.gossip_keys import decode_key
-
     try:
         decode_key(key)
     except KeyringError:

@@ -1,14 +1,11 @@
 """`swimnomad leave`: gracefully leave the cluster and stop the agent."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options
 from swimnomad.errors import OperationError
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.nomad.api.answers import Left
 
 
 @click.command("leave")
@@ -18,8 +15,6 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
 
     Other members mark the agent as left rather than failed. Nomad's HTTP API has no equivalent.
     """
-    from swimnomad.nomad.api.answers import Left
-
     answer = agent.write("/v1/swimnomad/leave")
     heard = answer.read(Left).heard
     if as_json:

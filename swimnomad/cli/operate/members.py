@@ -1,18 +1,15 @@
 """`swimnomad members`: list the members of the gossip pool."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 import click
+lazy from rich.text import Text
 
 from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options
-
-if TYPE_CHECKING:
-    from rich.text import Text
-
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.nomad.api.status import MemberRecord
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table, styled
+lazy from swimnomad.nomad.api.status import MemberRecord, Members
 
 HEADINGS = (
     "Name",
@@ -37,9 +34,6 @@ def command(*, agent: AgentClient) -> Answers:
     Sorted by region, datacenter and name. Members that failed or left are listed until they are
     reaped. The last column marks the leader of each region.
     """
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.status import Members
-
     answer = agent.get("/v1/agent/members")
     yield answer
     members = sorted(answer.read(Members).members, key=_order)
@@ -77,8 +71,6 @@ def _tag(member: MemberRecord, name: str) -> str:
 
 
 def _row(member: MemberRecord) -> tuple[str | Text, ...]:
-    from swimnomad.cli.common.output import styled
-
     return (
         member.name,
         str(member.addr or ""),

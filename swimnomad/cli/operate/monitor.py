@@ -1,15 +1,13 @@
 """`swimnomad monitor`: stream the logs of an agent."""
 
 import codecs
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.options import agent_options, option
 from swimnomad.cli.operate.node import resolve_node_id
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.base.redaction import redact
+lazy from swimnomad.cli.common.client import AgentClient
 
 ID_CHARACTERS = 36
 LEVELS = ("trace", "debug", "info", "warn", "error")
@@ -39,8 +37,6 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     Runs until you press Ctrl-C. With --json, each line is a JSON object. If the agent logs faster
     than the output is read, a line reports how much was dropped.
     """
-    from swimnomad.base.redaction import redact
-
     if server_id and node_id:
         raise click.UsageError("--server-id and --node-id cannot be combined")
     if node_id and len(node_id) < ID_CHARACTERS:

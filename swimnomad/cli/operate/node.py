@@ -1,7 +1,6 @@
 """`swimnomad node`: show one client node."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import click
 
@@ -9,11 +8,9 @@ from swimnomad.base.suggestions import did_you_mean
 from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options, option, stale_option
 from swimnomad.cli.operate.nodes import list_nodes
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers, Params
-    from swimnomad.nomad.api.nodes import Node, NodeStub
-
+lazy from swimnomad.cli.common.client import AgentClient, Answers, Params
+lazy from swimnomad.cli.common.output import echo_line, echo_pairs, echo_table
+lazy from swimnomad.nomad.api.nodes import Node, NodeStub
 
 CANDIDATES_MAX = 10
 """Maximum number of nodes to list when a name or prefix is ambiguous."""
@@ -31,9 +28,6 @@ def command(*, agent: AgentClient, words: tuple[str, ...], verbose: bool, stale:
     first. As in Nomad, `node status NODE` shows one node too; use that form for a node named
     "status".
     """
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.nodes import Node
-
     if words == ("status",):
         yield from list_nodes(agent, verbose=verbose, stale=stale)
         return
@@ -63,8 +57,6 @@ def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
         ReadFailed: No node matches, or the match is ambiguous.
         click.UsageError: `given` is empty.
     """
-    from swimnomad.nomad.api.nodes import NodeStub
-
     if not given:
         raise click.UsageError("NODE is empty")
     nodes = agent.get("/v1/nodes", params).read(tuple[NodeStub, ...])
@@ -88,8 +80,6 @@ def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
 
 
 def _one_of_name(name: str, nodes: Sequence[NodeStub]) -> str:
-    from swimnomad.cli.common.output import echo_line
-
     live = [node for node in nodes if node.status != "down"]
     if len(nodes) > 1 and len(live) != 1:
         raise ReadFailed(f"several nodes are named {name!r}: {_listed(nodes)}")
@@ -109,8 +99,6 @@ def _listed(nodes: Sequence[NodeStub]) -> str:
 
 
 def _describe(node: Node) -> None:
-    from swimnomad.cli.common.output import echo_pairs
-
     pairs = [
         ("ID", node.id),
         ("Name", node.name),

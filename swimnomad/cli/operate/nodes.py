@@ -1,16 +1,12 @@
 """`swimnomad nodes`: list the client nodes of a region."""
 
-from typing import TYPE_CHECKING
-
 import click
+lazy from rich.text import Text
 
 from swimnomad.cli.common.options import agent_options, option, stale_option
-
-if TYPE_CHECKING:
-    from rich.text import Text
-
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.nomad.api.nodes import NodeStub
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table, go_text, styled
+lazy from swimnomad.nomad.api.nodes import NodeStub
 
 SHORT_ID = 8
 """Length of the abbreviated node IDs in listings."""
@@ -30,9 +26,6 @@ def command(*, agent: AgentClient, verbose: bool, stale: bool) -> Answers:
 
 def list_nodes(agent: AgentClient, *, verbose: bool, stale: bool) -> Answers:
     """Yield the agent's list of client nodes, then print it as a table."""
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.nodes import NodeStub
-
     answer = agent.get("/v1/nodes", [("stale", "")] if stale else ())
     yield answer
     more = ("Address", "Version") if verbose else ()
@@ -45,8 +38,6 @@ def list_nodes(agent: AgentClient, *, verbose: bool, stale: bool) -> Answers:
 
 
 def _row(node: NodeStub, *, verbose: bool) -> tuple[str | Text, ...]:
-    from swimnomad.cli.common.output import go_text, styled
-
     return (
         node.id if verbose else node.id[:SHORT_ID],
         node.datacenter,

@@ -1,18 +1,16 @@
 """`swimnomad operator autopilot`: configure autopilot and check server health."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
+lazy from rich.text import Text
 
 from swimnomad.cli.common.failures import CheckFailed, ReadFailed
 from swimnomad.cli.common.options import Decorator, agent_options, go_duration, option
 from swimnomad.errors import OperationError
-
-if TYPE_CHECKING:
-    from rich.text import Text
-
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.nomad.api.operators import RegionHealth, ServerHealth
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_pairs, echo_table, go_text, styled
+lazy from swimnomad.nomad.api.operators import RegionHealth, ServerHealth
 
 CONFIGURATION = "/v1/operator/autopilot/configuration"
 PROTOCOL_3_REMEDY = (
@@ -35,8 +33,6 @@ def group() -> None:
 @agent_options
 def get_config(*, agent: AgentClient) -> Answers:
     """Show autopilot's configuration."""
-    from swimnomad.cli.common.output import go_text
-
     answer = agent.get(CONFIGURATION)
     yield answer
     for name, value in answer.read(dict[str, Any]).items():
@@ -107,8 +103,6 @@ def health(*, agent: AgentClient, as_json: bool) -> None:
     Exit status: 0 if all servers are healthy, 1 otherwise. Every server must use Raft protocol 3,
     which is the default for new data.
     """
-    from swimnomad.nomad.api.operators import RegionHealth
-
     try:
         answer = agent.get("/v1/operator/autopilot/health", accept=(429,))
     except ReadFailed as error:
@@ -126,16 +120,12 @@ def health(*, agent: AgentClient, as_json: bool) -> None:
 
 
 def _describe(region: RegionHealth) -> None:
-    from swimnomad.cli.common.output import echo_pairs, echo_table
-
     echo_pairs([("Healthy", region.healthy), ("FailureTolerance", region.failure_tolerance)])
     click.echo()
     echo_table(HEALTH_HEADINGS, map(_row, region.servers or ()))
 
 
 def _row(server: ServerHealth) -> tuple[str | Text, ...]:
-    from swimnomad.cli.common.output import go_text, styled
-
     return (
         server.name,
         server.id,

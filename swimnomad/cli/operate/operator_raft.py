@@ -1,15 +1,13 @@
 """`swimnomad operator raft`: manage Raft peers and leadership."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options, option, stale_option
 from swimnomad.errors import OperationError
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.nomad.api.operators import ConfiguredServer
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table, go_text
+lazy from swimnomad.nomad.api.operators import ConfiguredServer, RaftConfiguration
+lazy from swimnomad.nomad.api.status import Members
 
 CONFIGURATION = "/v1/operator/raft/configuration"
 
@@ -24,9 +22,6 @@ def group() -> None:
 @agent_options
 def list_peers(*, agent: AgentClient, stale: bool) -> Answers:
     """List the servers in the Raft configuration."""
-    from swimnomad.cli.common.output import echo_table, go_text
-    from swimnomad.nomad.api.operators import RaftConfiguration
-
     answer = agent.get(CONFIGURATION, [("stale", "")] if stale else ())
     yield answer
     rows = [
@@ -77,9 +72,6 @@ def transfer_leadership(*, agent: AgentClient, peer: str) -> Answers:
 
 
 def _successor(agent: AgentClient) -> str:
-    from swimnomad.nomad.api.operators import RaftConfiguration
-    from swimnomad.nomad.api.status import Members
-
     def is_fit(server: ConfiguredServer) -> bool:
         return server.voter and not server.leader and server.node in alive
 

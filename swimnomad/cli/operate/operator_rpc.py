@@ -1,13 +1,12 @@
 """`swimnomad operator rpc`: make one call on a server's RPC port."""
 
-from typing import TYPE_CHECKING
-
 import click
+lazy import msgspec
 
 from swimnomad.cli.common.options import agent_options, option
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.output import json_text
+lazy from swimnomad.cli.operate.rpc_call import call
 
 
 @click.command("rpc")
@@ -21,11 +20,6 @@ def command(*, agent: AgentClient, method: str, arguments: str, port: int, as_js
     The call goes to the RPC port of the host in --address, with TLS if that is an https URL. JSON
     is an object with the method's arguments. The region defaults to global.
     """
-    import msgspec
-
-    from swimnomad.cli.common.output import json_text
-    from swimnomad.cli.operate.rpc_call import call
-
     try:
         given = msgspec.json.decode(arguments, type=dict[str, object])
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

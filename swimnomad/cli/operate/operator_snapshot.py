@@ -2,7 +2,6 @@
 
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -11,10 +10,10 @@ from swimnomad.base.outputs import Output, check_outputs, write_output
 from swimnomad.cli.common.failures import CheckFailed, writing
 from swimnomad.cli.common.options import agent_options, json_option, stale_option
 from swimnomad.errors import UsageError, error_text
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.nomad.state.archive import Backup
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_pairs
+lazy from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX, Backup, BadArchive, unpack
+lazy from swimnomad.nomad.state.snapshot import DamagedSnapshot, read_image
 
 SNAPSHOT = "/v1/operator/snapshot"
 RESTORE_TIMEOUT = 330.0
@@ -51,9 +50,6 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
 @json_option
 def inspect(*, file: Path) -> Answers:
     """Verify a snapshot file and summarize its contents."""
-    from swimnomad.cli.common.output import echo_pairs
-    from swimnomad.nomad.state.snapshot import DamagedSnapshot, read_image
-
     backup = _read(_bytes_of(file), file)
     try:
         image = read_image(backup.state)
@@ -89,8 +85,6 @@ def restore(*, agent: AgentClient, file: Path) -> Answers:
 
 def _bytes_of(path: Path) -> bytes:
     """Read a snapshot file, stopping one byte past the maximum snapshot size."""
-    from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX
-
     try:
         if path.exists() and not path.is_file():  # Reading a pipe could block forever.
             raise UsageError(f"{path} is not a regular file")
@@ -102,8 +96,6 @@ def _bytes_of(path: Path) -> bytes:
 
 def _read(data: bytes, source: object) -> Backup:
     """Unpack a snapshot archive, naming `source` in any error."""
-    from swimnomad.nomad.state.archive import BadArchive, unpack
-
     try:
         return unpack(data)
     except BadArchive as error:

@@ -1,14 +1,14 @@
 """`swimnomad query`: send a query to all members and show the responses."""
 
 import os
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.options import agent_options, option, option_reader, option_seconds
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.base.durations import duration_text
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table
+lazy from swimnomad.nomad.api.answers import QueryReplies
 
 TIMEOUT_MAX = 50.0
 """Maximum query timeout in seconds, a little shorter than the HTTP client's timeout."""
@@ -16,8 +16,6 @@ TIMEOUT_MAX = 50.0
 
 @option_reader
 def _check_timeout(value: str) -> str:
-    from swimnomad.base.durations import duration_text
-
     if value and not 0 <= option_seconds(value) <= TIMEOUT_MAX:
         raise click.BadParameter(f"must be between 0s and {TIMEOUT_MAX:g}s, got {value}")
     return value and duration_text(option_seconds(value))
@@ -65,9 +63,6 @@ def command(
     respond, as `serf agent` does through its event handlers. The query `_serf_ping` collects only
     acknowledgements.
     """
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.answers import QueryReplies
-
     parameters = [("name", name), *(("node", node) for node in nodes)]
     parameters += [("tag", tag) for tag in tags]
     parameters += [("relay", str(relay))] if relay else []

@@ -1,13 +1,11 @@
 """`swimnomad rtt`: estimate round-trip times from network coordinates."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_table
+lazy from swimnomad.nomad.api.answers import RoundTrips
 
 
 @click.command("rtt")
@@ -20,9 +18,6 @@ def command(*, agent: AgentClient, node: str) -> Answers:
     coordinate. Estimates improve with every probe. Agents maintain coordinates unless their
     `gossip` block sets `coordinates = false`.
     """
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.nomad.api.answers import RoundTrips
-
     answer = agent.get("/v1/swimnomad/rtt", [("node", node)] if node else [])
     yield answer
     found = answer.read(RoundTrips)

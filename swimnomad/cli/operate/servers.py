@@ -1,13 +1,10 @@
 """`swimnomad servers`: show or replace a client agent's list of servers."""
 
-from typing import TYPE_CHECKING
-
 import click
 
 from swimnomad.cli.common.options import agent_options, option
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.output import echo_line
 
 PATH = "/v1/agent/servers"
 
@@ -22,8 +19,6 @@ def command(*, agent: AgentClient, replace: bool, addresses: tuple[str, ...]) ->
     ADDR is a server's RPC address: HOST or HOST:PORT (default port 4647). The agent keeps the
     servers that respond, or its old list if none does. Only client agents have a server list.
     """
-    from swimnomad.cli.common.output import echo_line
-
     if replace and not addresses:
         raise click.UsageError("--set requires at least one server address (HOST or HOST:PORT)")
     if addresses and not replace:

@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy import msgspec
+lazy from rich.text import Text
 
 from swimnomad.base.inputs import files_read
 from swimnomad.base.output_kinds import COMPARISON_JSON
@@ -25,13 +26,37 @@ from swimnomad.cli.simulate.run_options import output_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.spec.quantities import SEED_MAX
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.batch.compare import Comparison
+lazy from swimnomad.base.prose import listed
+lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
+lazy from swimnomad.cli.common.output import echo_table, echo_wrapped
+lazy from swimnomad.cli.common.progress import run_progress
+lazy from swimnomad.cli.simulate.run_summary import seed_line
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.scenario.files.loader import check_backend, check_scenario, load_tree, read_tree
+lazy from swimnomad.scenario.files.programs import (
+    for_simulator,
+    with_real_version,
+    without_programs,
+)
+lazy from swimnomad.scenario.results.executed import describe_timings
+lazy from swimnomad.scenario.results.result import Result
+lazy from swimnomad.scenario.run import RunOptions, check_machine, run_scenario
+lazy from swimnomad.scenario.spec.capabilities import ATTACHED
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.batch.compare import (
+    TRIAL_RUNS,
+    YARDSTICK,
+    Comparison,
+    aged,
+    compare,
+    lasting,
+    show_cell,
+    standing,
+)
+lazy from swimnomad.tools.batch.many import Job, run_jobs
+lazy from swimnomad.tools.batch.sample import first_unpassed
+lazy from swimnomad.tools.engines import open_engine
 
 SIM_RUNS_MAX = 100_000
 RUNS_MAX = 1000
@@ -118,13 +143,6 @@ def command(
     Exit status: 0 if the backends agree and every real run passes its checks, 1 otherwise, 2 for
     invalid usage, an invalid file, or a backend that cannot run the scenario.
     """
-    import msgspec
-
-    from swimnomad.scenario.files.loader import check_scenario
-    from swimnomad.scenario.files.programs import for_simulator
-    from swimnomad.scenario.spec.capabilities import ATTACHED
-    from swimnomad.tools.batch.compare import YARDSTICK
-
     programs = ProgramChoice(program, binary, allow_commands)
     if attach is None:
         programs.check_backends(*(one for one in backends if one != YARDSTICK))
@@ -197,9 +215,6 @@ def _measure(
     simulates_program: bool = False,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
-    from swimnomad.scenario.files.programs import with_real_version
-    from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
-
     seed, simulated = seeds[0], partial(simulate, with_program=simulates_program)
     scenario = standing(with_real_version(scenario))
     scenario = lasting(scenario, simulated(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
@@ -212,11 +227,6 @@ def load(
     path: Path, backends: Sequence[str], programs: ProgramChoice = _OWN_AGENT
 ) -> tuple[Scenario, dict[str, str]]:
     """Return the scenario and, for each backend that cannot run it, the reason."""
-    from swimnomad.scenario.files.loader import check_backend, check_scenario
-    from swimnomad.scenario.files.programs import for_simulator
-    from swimnomad.scenario.run import check_machine
-    from swimnomad.tools.batch.compare import YARDSTICK
-
     if YARDSTICK not in backends or len(backends) < 2:
         raise click.BadParameter(
             f"expected sim and at least one other backend, got {','.join(backends)}",
@@ -242,9 +252,6 @@ def load(
 
 
 def _names_programs(path: Path) -> bool:
-    from swimnomad.scenario.files.loader import load_tree, read_tree
-    from swimnomad.scenario.files.programs import without_programs
-
     try:
         scenario = load_tree(read_tree(path), path, None)
     except ConfigError:  # The caller loads it again, and reports all errors together.
@@ -254,12 +261,6 @@ def _names_programs(path: Path) -> bool:
 
 def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) -> list[Result]:
     """Run every seed in the simulator, using all cores."""
-    from swimnomad.cli.common.progress import run_progress
-    from swimnomad.scenario.files.programs import for_simulator
-    from swimnomad.tools.batch.compare import aged
-    from swimnomad.tools.batch.many import Job, run_jobs
-    from swimnomad.tools.engines import open_engine
-
     results: dict[int, Result] = {}
     if not with_program:
         scenario = for_simulator(scenario)
@@ -278,10 +279,6 @@ def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) ->
 def _run(
     scenario: Scenario, backend: str, seeds: range, running: RunningCluster | None
 ) -> list[Result]:
-    from swimnomad.cli.common.interrupts import endings_as_interrupts
-    from swimnomad.cli.common.progress import run_progress
-    from swimnomad.scenario.run import RunOptions, run_scenario
-
     results = []
     echo_cluster(backend, scenario.attached)
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
@@ -297,13 +294,6 @@ def _run(
 
 
 def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> None:
-    from swimnomad.base.prose import listed
-    from swimnomad.cli.common.output import echo_wrapped
-    from swimnomad.cli.simulate.run_summary import seed_line
-    from swimnomad.scenario.results.executed import describe_timings
-    from swimnomad.tools.batch.compare import YARDSTICK
-    from swimnomad.tools.batch.sample import first_unpassed
-
     real = [backend for backend in results if backend != YARDSTICK]
     agreement = f"All measurements on {listed(real)} are within the simulated range."
     for line in comparison.differences or [agreement]:
@@ -318,11 +308,6 @@ def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> No
 
 
 def _echo_rows(comparison: Comparison) -> None:
-    from rich.text import Text
-
-    from swimnomad.cli.common.output import echo_table
-    from swimnomad.tools.batch.compare import show_cell
-
     headings = [comparison.scenario]
     for backend, runs in comparison.runs.items():
         headings.append(f"{backend}, {runs} {'run' if runs == 1 else 'runs'}")

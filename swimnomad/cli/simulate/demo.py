@@ -4,6 +4,12 @@ import click
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.options import option
+lazy from swimnomad.cli.common.failures import OPERATION_FAILED
+lazy from swimnomad.cli.simulate.runs import Runs
+lazy from swimnomad.cli.simulate.scenario_file import ScenarioFile
+lazy from swimnomad.errors import OperationError, UsageError
+lazy from swimnomad.live.cluster.agent_addresses import check_free, is_local, plan_places
+lazy from swimnomad.scenario.files.shipped import library_folder
 
 AGENTS = 5
 BASES = ("127.0.0.1", "127.0.90.1", "127.0.91.1", "127.0.92.1")
@@ -26,11 +32,6 @@ def command(*, base: str | None) -> int:
     Exit status: 0 if all live agents observe every step and agree on a leader after each one, 1
     otherwise.
     """
-    from swimnomad.cli.common.failures import OPERATION_FAILED
-    from swimnomad.cli.simulate.runs import Runs
-    from swimnomad.cli.simulate.scenario_file import ScenarioFile
-    from swimnomad.scenario.files.shipped import library_folder
-
     require_unix("the demo on real agents")
     file = ScenarioFile("demo", library_folder() / "demo.yaml")
     runs = Runs([file], "live", narrate=True, base=_free_base(base))
@@ -50,9 +51,6 @@ def _free_base(wanted: str | None) -> str:
         UsageError: If `wanted` is not a valid address.
         OperationError: If no base is free. The message describes the first conflict.
     """
-    from swimnomad.errors import OperationError, UsageError
-    from swimnomad.live.cluster.agent_addresses import check_free, is_local, plan_places
-
     problems: list[str] = []
     for base in (wanted,) if wanted else filter(is_local, BASES):
         places = plan_places(base, AGENTS)

@@ -3,17 +3,16 @@
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.engines import Engine
-    from swimnomad.tools.sweep.store import RunStore
+lazy from swimnomad.scenario.files.capacity import running_elsewhere
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.engines import Engine, open_engine
+lazy from swimnomad.tools.engines.dask_connection import scheduler_address
+lazy from swimnomad.tools.sweep.store import CacheUnavailable, RunStore, default_folder
 
 JOBS_MAX = 1024
 
@@ -21,9 +20,6 @@ JOBS_MAX = 1024
 @option_reader
 def _use_cluster(text: str) -> str:
     """Check the address, and let the command load scenarios that only the workers can hold."""
-    from swimnomad.scenario.files.capacity import running_elsewhere
-    from swimnomad.tools.engines.dask_connection import scheduler_address
-
     # The root context is closed even if a later option is invalid.
     click.get_current_context().find_root().with_resource(running_elsewhere())
     return scheduler_address(text)
@@ -58,8 +54,6 @@ def opened_engine(
         click.UsageError: If both are given.
         UsageError: If a worker has too little memory.
     """
-    from swimnomad.tools.engines import open_engine
-
     if jobs is not None and cluster is not None:
         text = "--jobs and --cluster cannot be combined: the cluster's workers set the parallelism"
         raise click.UsageError(text)
@@ -96,7 +90,6 @@ def open_store(directory: Path | None, command: str) -> RunStore | None:
     Raises:
         UsageError: If the directory named by `--cache-dir` is unusable, except for a full disk.
     """
-    from swimnomad.tools.sweep.store import CacheUnavailable, RunStore, default_folder
 
     def warn(text: str) -> None:
         click.echo(f"swimnomad {command}: warning: {text}", err=True)

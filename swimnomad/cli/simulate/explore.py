@@ -7,9 +7,12 @@ from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
 from time import perf_counter
-from typing import TYPE_CHECKING
+lazy import textwrap
 
 import click
+lazy import msgspec
+lazy from rich.progress import BarColumn, MofNCompleteColumn, TaskID, TextColumn
+lazy from rich.progress import TimeRemainingColumn as TimeLeft
 
 from swimnomad.base.inputs import files_read
 from swimnomad.base.output_kinds import JUNIT, SCENARIO
@@ -21,14 +24,16 @@ from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.run_options import junit_option, refuse_stdout
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
-
-if TYPE_CHECKING:
-    from rich.progress import TaskID
-
-    from swimnomad.base.junit import Case
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.explore.search import Found, OnProgress, OnShrink, SearchReport
-    from swimnomad.tools.explore.shrink import Shrunk
+lazy from swimnomad.base.junit import Case, Suite, junit_xml
+lazy from swimnomad.base.prose import plural
+lazy from swimnomad.cli.common.progress import progress_bar
+lazy from swimnomad.cli.simulate.batch_progress import batch_progress
+lazy from swimnomad.scenario.files.masking import shareable_yaml
+lazy from swimnomad.scenario.files.writing import step_text
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.explore.search import Found, OnProgress, OnShrink, SearchReport, search
+lazy from swimnomad.tools.explore.shrink import Shrunk, runs_max
+lazy from swimnomad.tools.explore.verdict import checked_claims, closing_lines, doubts
 
 RUNS_MAX = 1_000_000
 
@@ -114,14 +119,6 @@ def command(
     Exit status: 0 if every invariant was evaluated and none was violated, 1 after a violation or
     if the outcome is unknown, 2 for invalid usage or an invalid file.
     """
-    import msgspec
-
-    from swimnomad.base.junit import Case, Suite, junit_xml
-    from swimnomad.base.prose import plural
-    from swimnomad.tools.explore.search import search
-    from swimnomad.tools.explore.shrink import runs_max
-    from swimnomad.tools.explore.verdict import closing_lines, doubts
-
     with files_read(file.path) as inputs:
         programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
         scenario = programs.load(file.path, "sim")
@@ -195,10 +192,6 @@ def _found_paths(first: Path) -> Iterator[Path]:
 
 def _other_cases(report: SearchReport, scenario: Scenario) -> Iterator[Case]:
     """Yield a test case for each claim that was not violated. It passes only if that is proved."""
-    from swimnomad.base.junit import Case
-    from swimnomad.base.prose import plural
-    from swimnomad.tools.explore.verdict import checked_claims, doubts
-
     violated = {found.invariant for found in report.found}
     for claim in checked_claims(report, scenario):
         if claim in violated:
@@ -222,10 +215,6 @@ def _permission(shrunk: Shrunk) -> str:
 
 
 def _scenario_text(file: Path, found: Found, search_command: str) -> str:
-    import msgspec
-
-    from swimnomad.scenario.files.masking import shareable_yaml
-
     shrunk = found.shrunk
     verb = "Raises" if shrunk.failure.is_exception else "Violates the invariant"
     comment = (
@@ -238,16 +227,11 @@ def _scenario_text(file: Path, found: Found, search_command: str) -> str:
 
 
 def _folded(text: str) -> str:
-    import textwrap
-
     printable = "".join(one if one.isprintable() else "?" for one in text)
     return "\n".join(textwrap.wrap(printable, 96))
 
 
 def _lines(file: Path, found: Found) -> Iterator[str]:
-    from swimnomad.base.prose import plural
-    from swimnomad.scenario.files.writing import step_text
-
     shrunk, steps = found.shrunk, found.shrunk.scenario.steps
     verb, runs = "raised" if shrunk.failure.is_exception else "violated", len(found.runs)
     first = f"first in run {found.runs[0]}" if found.runs[0] else "first without random faults"
@@ -266,11 +250,6 @@ def _progress(runs: int, shrink_runs: int) -> Iterator[tuple[OnProgress, OnShrin
         with _progress_lines(runs) as callbacks:
             yield callbacks
         return
-    from rich.progress import BarColumn, MofNCompleteColumn, TextColumn
-    from rich.progress import TimeRemainingColumn as TimeLeft
-
-    from swimnomad.cli.common.progress import progress_bar
-
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeLeft())
     with progress_bar(*columns) as bar:
         task = bar.add_task("runs", total=runs)
@@ -286,8 +265,6 @@ def _progress(runs: int, shrink_runs: int) -> Iterator[tuple[OnProgress, OnShrin
 
 @contextmanager
 def _progress_lines(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
-    from swimnomad.cli.simulate.batch_progress import batch_progress
-
     finished = 0
 
     def on_progress(done: int) -> None:

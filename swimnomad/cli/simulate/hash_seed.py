@@ -3,14 +3,11 @@
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from collections.abc import Iterable
 
 from swimnomad.base.platforms import IS_WINDOWS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.base.children import module_command
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 def fix_hash_seed(scenarios: Iterable[Scenario], inputs: Iterable[Path]) -> None:
@@ -25,7 +22,5 @@ def fix_hash_seed(scenarios: Iterable[Scenario], inputs: Iterable[Path]) -> None
     if any(scenario.cluster.app for scenario in scenarios) and all(
         path.is_file() or path.is_dir() for path in inputs
     ):
-        from swimnomad.base.children import module_command
-
         command = [*module_command("swimnomad"), *sys.argv[1:]]
         os.execve(command[0], command, {**os.environ, "PYTHONHASHSEED": "0"})

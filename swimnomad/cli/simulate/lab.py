@@ -1,8 +1,7 @@
 """`swimnomad lab`: an interactive cluster in the browser."""
 
-from typing import TYPE_CHECKING
-
 import click
+lazy import trio
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.attaching import (
@@ -20,12 +19,19 @@ from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.scenario.spec.quantities import SEED_MAX
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.spec.initial_conditions import AttachedCluster
-    from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.base.names import Address, ip_of_host
+lazy from swimnomad.cli.common.interrupts import cancelled_by_signals
+lazy from swimnomad.cli.simulate.report import open_address
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.errors import UsageError
+lazy from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.files.loader import check_scenario, load_attached, load_scenario
+lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
+lazy from swimnomad.scenario.spec.network import NetworkSpec
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.lab.run import run_lab
+lazy from swimnomad.tools.lab.settings import plain_scenario
 
 PORT = 4700
 PORT_MAX = 65_535
@@ -108,14 +114,6 @@ def command(
     the buttons act on your running cluster, and the lab also shows the faults of other runs. Press
     Ctrl-C to stop.
     """
-    import trio
-
-    from swimnomad.base.names import Address, ip_of_host
-    from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.cli.simulate.report import open_address
-    from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
-    from swimnomad.tools.lab.run import run_lab
-
     ip_of_host(bind)
     if attach is not None:
         refuse_with_attach("nodes", "backend", "product", "profile", "like", "app", "app_members")
@@ -160,20 +158,12 @@ def command(
 
 
 def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Scenario:
-    from swimnomad.scenario.files.loader import load_attached
-    from swimnomad.scenario.spec.network import NetworkSpec
-    from swimnomad.scenario.steps.base.scenario import Scenario
-
     if file is not None:
         return load_attached(file.path, found)
     return Scenario("lab", "", found.cluster, NetworkSpec(), steps=(), expect=(), attached=found)
 
 
 def _like_scenario(file: ScenarioFile | None, like: Likeness) -> Scenario:
-    from swimnomad.scenario.files.loader import check_scenario
-    from swimnomad.scenario.spec.network import NetworkSpec
-    from swimnomad.scenario.steps.base.scenario import Scenario
-
     if file is not None:
         return ProgramChoice().load(file.path, "sim", like=like)
     scenario = Scenario("lab", "", like.cluster, NetworkSpec(), (), (), notes=like.notes)
@@ -194,10 +184,6 @@ def _scenario(
         ConfigError: If the file is invalid or the backend does not support the cluster.
         UsageError: If `nodes`, `product` or `profile` is combined with a file.
     """
-    from swimnomad.errors import UsageError
-    from swimnomad.scenario.files.loader import load_scenario
-    from swimnomad.tools.lab.settings import plain_scenario
-
     if file is None:
         return plain_scenario(nodes or NODES, profile, backend, product or "")
     if product is not None:

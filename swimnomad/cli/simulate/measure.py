@@ -2,9 +2,9 @@
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy import trio
 
 from swimnomad.base.output_kinds import NETWORK
 from swimnomad.base.outputs import STDOUT, Output, check_outputs, write_output
@@ -18,12 +18,22 @@ from swimnomad.cli.common.options import (
     option_reader,
     positive_seconds,
 )
-
-if TYPE_CHECKING:
-    from swimnomad.base.names import Address
-    from swimnomad.cli.common.client import AgentClient
-    from swimnomad.tools.measure.agents import CoordinateSource, Estimates
-    from swimnomad.tools.measure.measurement import Measurement
+lazy from swimnomad.base.names import Address
+lazy from swimnomad.cli.common.client import AgentClient
+lazy from swimnomad.cli.common.output import json_text
+lazy from swimnomad.clusters.observing.agent_tokens import AgentTokens
+lazy from swimnomad.clusters.observing.source import Unavailable
+lazy from swimnomad.scenario.files.writing import network_to_yaml
+lazy from swimnomad.tools.measure.agents import (
+    CoordinateSource,
+    Estimates,
+    SerfEstimates,
+    describe_estimates,
+)
+lazy from swimnomad.tools.measure.capture import study_capture
+lazy from swimnomad.tools.measure.consul import HttpEstimates
+lazy from swimnomad.tools.measure.files import study_files
+lazy from swimnomad.tools.measure.measurement import Measurement, combine
 
 ANSWER_TIME = 10.0
 """Timeout in seconds for each request to an agent."""
@@ -121,12 +131,6 @@ def command(
     all nodes; pings and packet captures also provide loss rates. Sources can be combined, and FILE
     can be - for standard input. The default source is the agent at --address.
     """
-    from swimnomad.cli.common.output import json_text
-    from swimnomad.scenario.files.writing import network_to_yaml
-    from swimnomad.tools.measure.capture import study_capture
-    from swimnomad.tools.measure.files import study_files
-    from swimnomad.tools.measure.measurement import combine
-
     files = [*(one for one in agents if isinstance(one, Path)), *pings]
     addresses = tuple(one for one in agents if not isinstance(one, Path))
     inputs = [Path("/dev/stdin") if one == STDOUT else one for one in (*files, *captures)]
@@ -155,11 +159,6 @@ def _ask(
     agent: AgentClient, addresses: tuple[str | Address, ...], serf_auth: str, consul_token: str
 ) -> Measurement:
     """Estimate the network's latency from the coordinates of the given agents."""
-    import trio
-
-    from swimnomad.clusters.observing.agent_tokens import AgentTokens
-    from swimnomad.tools.measure.agents import SerfEstimates, describe_estimates
-    from swimnomad.tools.measure.consul import HttpEstimates
 
     async def ask_all() -> list[tuple[str, Estimates]]:
         async with agent.for_many(ANSWER_TIME) as http:
@@ -175,8 +174,6 @@ def _ask(
 
 
 async def _estimate(source: CoordinateSource) -> Estimates:
-    from swimnomad.clusters.observing.source import Unavailable
-
     try:
         return await source.estimate()
     except Unavailable as error:

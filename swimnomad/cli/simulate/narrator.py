@@ -8,11 +8,12 @@ import json
 from collections import Counter
 from collections.abc import Collection, Mapping
 from itertools import permutations
-from typing import TYPE_CHECKING
 
 from rich.live import Live
 from rich.table import Table
 from rich.text import Text
+lazy import httpx
+lazy from rich.console import Console
 
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.base.texts import printable
@@ -43,11 +44,7 @@ from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.nodes import ForceLeaveStep
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    from swimnomad.scenario.spec.initial_conditions import Setup
+lazy from swimnomad.scenario.spec.initial_conditions import Setup
 
 SMALL_MAX = 8
 """Maximum cluster size for showing the table."""
@@ -257,8 +254,6 @@ class DemoNarrator(Narrator):
         super()._show_step(now, word, text)
 
     def _show_members(self, now: float, url: str) -> None:
-        import httpx
-
         try:
             answer = httpx.get(url, timeout=QUERY_TIMEOUT, trust_env=False).raise_for_status()
         except httpx.HTTPError as error:

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from swimnomad.base.output_kinds import PACKET_TRACE, SIMULATED_CAPTURE, OutputKind
 from swimnomad.base.outputs import STDOUT, OutputFile
@@ -15,10 +15,10 @@ from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.common.options import option, option_reader, option_seconds
 from swimnomad.cli.simulate.run_options import output_option
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.journal.packet_trace import JournalTrace, TraceFilter
-    from swimnomad.protocol.swim.trace_lines import TraceLine
+lazy from swimnomad.cli.common.output import echo_line
+lazy from swimnomad.journal.packet_trace import JournalTrace, TraceFilter
+lazy from swimnomad.protocol.swim.trace_lines import TraceLine
+lazy from swimnomad.tools.captures.export import PcapngWriter
 
 
 @dataclass(frozen=True)
@@ -47,8 +47,6 @@ class PacketOptions:
     @property
     def selected(self) -> TraceFilter:
         """The filter for the nodes and the period."""
-        from swimnomad.journal.packet_trace import TraceFilter
-
         return TraceFilter(self.nodes, *self.period)
 
 
@@ -106,13 +104,9 @@ def opened_trace(options: PacketOptions, unwritten: Unwritten) -> Iterator[Journ
 
     If a file cannot be written to the end, the error is added to `unwritten`.
     """
-    from swimnomad.journal.packet_trace import JournalTrace
-
     with ExitStack() as files:
         lines, export = files.enter_context(opened_lines(options, unwritten)), None
         if options.pcap_path is not None:
-            from swimnomad.tools.captures.export import PcapngWriter
-
             capture = _file_writer(options.pcap_path, SIMULATED_CAPTURE, unwritten)
             export = PcapngWriter(files.enter_context(capture))
         trace = JournalTrace(lines.write, options.selected, export)
@@ -136,9 +130,6 @@ class TraceOutput:
 
     def warn(self, nodes: Collection[str]) -> None:
         """Warn if nothing was traced, or a filter has matched none of the trace's `nodes`."""
-        from swimnomad.cli.common.output import echo_line
-        from swimnomad.journal.packet_trace import TraceFilter
-
         for name in self._options.nodes:
             if not any(map(TraceFilter((name,)).has_node, nodes)):
                 echo_line(f"warning: no traced node matches {name!r}", err=True)

@@ -8,6 +8,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
+lazy import trio
+lazy from msgspec.structs import replace
+lazy from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 
 from swimnomad.base.output_kinds import PROBE_JSON, PROBE_PAGE, SCENARIO
 from swimnomad.base.outputs import STDOUT, Output, check_outputs
@@ -19,9 +22,17 @@ from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
 from swimnomad.cli.simulate.diagnose import PAGE_NAME
 from swimnomad.cli.simulate.report_directory import report_file
 from swimnomad.cli.simulate.run_options import refuse_stdout
+lazy from swimnomad.base.inputs import files_read
+lazy from swimnomad.cli.common.progress import progress_bar
+lazy from swimnomad.cli.simulate.diagnose_output import echo_findings
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.tools.probe import presentation
+lazy from swimnomad.tools.probe.attached import AttachedPool, attached_pools
+lazy from swimnomad.tools.probe.presentation import probe_page
+lazy from swimnomad.tools.probe.prober import survey_cluster
+lazy from swimnomad.tools.probe.request import read_request
 
 if TYPE_CHECKING:
-    from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.tools.probe.result import ProbeResult
     from swimnomad.tools.probe.survey import ClusterSurvey
 
@@ -118,10 +129,6 @@ def command(
     Exit status: 0 if the cluster is healthy, 1 if there are findings or an output file could not
     be written, 2 for invalid usage.
     """
-    from msgspec.structs import replace
-
-    from swimnomad.tools.probe.presentation import probe_page
-
     arguments |= {"peers": not no_peers, "duration": duration or 0.0}
     outputs = [
         Output("--json", json_path, PROBE_JSON),
@@ -160,11 +167,6 @@ def command(
 
 
 def _probe_addresses(arguments: Mapping[str, Any], outputs: Sequence[Output]) -> _ProbedPool:
-    import trio
-
-    from swimnomad.base.inputs import files_read
-    from swimnomad.tools.probe.prober import survey_cluster
-    from swimnomad.tools.probe.request import read_request
     from swimnomad.tools.probe.result import ProbeResult
 
     with files_read() as inputs:
@@ -178,11 +180,6 @@ def _probe_addresses(arguments: Mapping[str, Any], outputs: Sequence[Output]) ->
 def _probe_attached(
     attach: AttachOptions, arguments: Mapping[str, Any], outputs: Sequence[Output]
 ) -> list[_ProbedPool]:
-    import trio
-
-    from swimnomad.base.inputs import files_read
-    from swimnomad.tools.probe.attached import AttachedPool, attached_pools
-    from swimnomad.tools.probe.prober import survey_cluster
     from swimnomad.tools.probe.result import ProbeResult
 
     with attached(attach, "read") as running:
@@ -210,9 +207,6 @@ def _echo_pools(pools: Sequence[_ProbedPool]) -> None:
 
 
 def _echo_result(result: ProbeResult, survey: ClusterSurvey) -> None:
-    from swimnomad.cli.simulate.diagnose_output import echo_findings
-    from swimnomad.tools.probe import presentation
-
     echo_findings(result.findings)
     if not result.findings:
         echo_wrapped(presentation.all_clear(result))
@@ -238,10 +232,6 @@ def _progress(duration: float) -> Iterator[Callable[[str], None]]:
     if not sys.stderr.isatty():
         yield lambda _: None
         return
-    from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
-
-    from swimnomad.cli.common.progress import progress_bar
-
     start = time.monotonic()
     with progress_bar(BarColumn(), TimeElapsedColumn(), TextColumn("{task.description}")) as bar:
         task = bar.add_task("", total=duration or None)

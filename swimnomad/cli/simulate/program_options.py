@@ -4,18 +4,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy from msgspec.structs import replace
 
 from swimnomad.cli.common.options import option
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.spec.initial_conditions import AttachedCluster
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.sweep.grid import Setting
-
+lazy from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
+lazy from swimnomad.scenario.files.programs import check_commands_allowed
+lazy from swimnomad.scenario.files.with_app import with_app
+lazy from swimnomad.scenario.spec.capabilities import ATTACHED
+lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.sweep.grid import Grid, Setting
 
 binary_option = option(
     "--binary",
@@ -107,16 +108,11 @@ class ProgramChoice:
             ConfigError: If the file is invalid, or the backend or program cannot run it.
             UsageError: If it names commands, and they are not allowed.
         """
-        from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
-        from swimnomad.scenario.spec.capabilities import ATTACHED
-
         if found is None:
             check_backend(backend)
         on, program = (ATTACHED, "") if found else (backend, self.program)
         load = partial(load_tree, path=path, on=on, program=program, found=found, like=like)
         if settings:
-            from swimnomad.tools.sweep.grid import Grid
-
             grid = Grid(path, settings, None, load=load, like=like)
             scenario = grid.scenario(next(iter(grid)))
         else:
@@ -125,13 +121,7 @@ class ProgramChoice:
 
     def apply(self, scenario: Scenario) -> Scenario:
         """Check that the file's commands are allowed. Then apply `--app` or `--binary`."""
-        from msgspec.structs import replace
-
-        from swimnomad.scenario.files.programs import check_commands_allowed
-
         if self.app:  # It replaces all code that a file can name.
-            from swimnomad.scenario.files.with_app import with_app
-
             return with_app(scenario, self.app, self.app_members)
         if not self.allow_commands:
             check_commands_allowed(scenario, "add --allow-commands")

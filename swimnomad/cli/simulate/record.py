@@ -5,8 +5,12 @@ from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
+lazy from collections.abc import Awaitable, Callable
+lazy from datetime import datetime
 
 import click
+lazy import httpx
+lazy import trio
 
 from swimnomad.base.output_kinds import REAL_RECORD
 from swimnomad.base.outputs import Output, check_outputs
@@ -26,19 +30,29 @@ from swimnomad.cli.common.options import (
     positive_seconds,
 )
 from swimnomad.cli.simulate.run_options import refuse_stdout
+lazy from swimnomad.base.names import Address
+lazy from swimnomad.base.platforms import IS_WINDOWS
+lazy from swimnomad.cli.common.client import AgentClient, Answers
+lazy from swimnomad.cli.common.interrupts import cancelled_by_signals
+lazy from swimnomad.cli.common.output import echo_line
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.clusters.observing.agent_tokens import AgentTokens, authorize
+lazy from swimnomad.clusters.observing.discovery import Discovery
+lazy from swimnomad.clusters.observing.http_sources import AgentSource, ConsulSource, NomadSource
+lazy from swimnomad.clusters.observing.serf_source import SerfSource, serf_url
+lazy from swimnomad.clusters.observing.source import Unavailable
+lazy from swimnomad.clusters.places.local.base import ledger_of
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.clusters.recipients import WITHHELD, Recipients
+lazy from swimnomad.live.cluster.registry import find_by_url
+lazy from swimnomad.live.runtime.nurseries import plain_nursery
+lazy from swimnomad.products.consul import CONSUL
+lazy from swimnomad.products.nomad import NOMAD
+lazy from swimnomad.tools.report.live_clusters import follow_faults, record_attached
+lazy from swimnomad.tools.report.recorder import Recorder, describe_recording
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    import httpx
-
-    from swimnomad.base.names import Address
-    from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.observing.discovery import Discovery
     from swimnomad.clusters.observing.source import Snapshot, Source
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.tools.report.recorder import Recorder
 
 ANSWER_TIME = 10.0
 """Timeout in seconds for each status request to an agent."""
@@ -120,14 +134,6 @@ def command(
     With --attach, and for the cluster of `cluster up`, the record also has the faults that
     `cluster` commands, a run or the lab inject meanwhile.
     """
-    from datetime import datetime
-
-    import trio
-
-    from swimnomad.cli.common.output import echo_line
-    from swimnomad.clusters.observing.discovery import Discovery
-    from swimnomad.tools.report.recorder import Recorder
-
     if path is None:
         path = Path(f"record-{datetime.now().astimezone():%Y%m%d-%H%M%S}.jsonl")
     check_outputs([], [Output("--output", path, REAL_RECORD)])
@@ -169,13 +175,6 @@ async def _record(
         ReadFailed: The first agent is unreachable.
         OSError: The record cannot be written.
     """
-    import trio
-
-    from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.clusters.recipients import WITHHELD
-    from swimnomad.live.runtime.nurseries import plain_nursery
-    from swimnomad.tools.report.recorder import describe_recording
-
     async with agent.for_many(ANSWER_TIME) as http:
         source, snapshot, is_token_withheld = await find(http)
         advice = f"{WITHHELD}; add --trust-members" if is_token_withheld else ""
@@ -194,25 +193,12 @@ async def _record(
 
 async def _follow_local_faults(address: str, recorder: Recorder, discovery: Discovery) -> None:
     """If the agent is one of `cluster up`, record the faults that other commands inject."""
-    from swimnomad.base.platforms import IS_WINDOWS
-
-    if not IS_WINDOWS:
-        from swimnomad.clusters.places.local.base import ledger_of
-        from swimnomad.live.cluster.registry import find_by_url
-        from swimnomad.tools.report.live_clusters import follow_faults
-
-        if cluster := find_by_url(address):
-            await follow_faults(ledger_of(cluster), recorder, lambda: discovery.now, ".global")
+    if not IS_WINDOWS and (cluster := find_by_url(address)):
+        await follow_faults(ledger_of(cluster), recorder, lambda: discovery.now, ".global")
 
 
 async def _record_attached(running: RunningCluster, recorder: Recorder, length: float) -> float:
     """Record a cluster until a signal arrives or `length` seconds have passed; return the time."""
-    import trio
-
-    from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.cli.common.output import echo_line
-    from swimnomad.tools.report.live_clusters import record_attached
-
     async with running.bound():
         await running.survey.drop_non_members()
     for name, node in running.roster.members.items():
@@ -233,13 +219,6 @@ async def _find_agent(
     Raises:
         ReadFailed: The agent is unreachable or refuses the requests.
     """
-    from swimnomad.clusters.observing.agent_tokens import AgentTokens, authorize
-    from swimnomad.clusters.observing.http_sources import AgentSource, ConsulSource, NomadSource
-    from swimnomad.clusters.observing.source import Unavailable
-    from swimnomad.clusters.recipients import Recipients
-    from swimnomad.products.consul import CONSUL
-    from swimnomad.products.nomad import NOMAD
-
     address, tokens = agent.address, AgentTokens(agent.token, consul_token)
     recipients = Recipients(lambda: [address], agent.trust, trusts_members)
     product = None
@@ -261,10 +240,6 @@ async def _find_serf_agent(
     address: Address, token: str, trusts_members: bool, _: httpx.AsyncClient
 ) -> _FirstAgent:
     """Read the state of the agent at --serf, or raise `ReadFailed`."""
-    from swimnomad.clusters.observing.serf_source import SerfSource, serf_url
-    from swimnomad.clusters.observing.source import Unavailable
-    from swimnomad.clusters.recipients import Recipients
-
     url = serf_url(address)
     recipients = Recipients(lambda: [url], trusts_members=trusts_members)
     source = SerfSource(address, token, recipients)

@@ -3,13 +3,12 @@
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from swimnomad.errors import SwimnomadError, error_text
-
-if TYPE_CHECKING:
-    from swimnomad.cli.common.failures import Unwritten
-    from swimnomad.protocol.cluster_events import RunObserver
+lazy from swimnomad.cli.common.failures import Unwritten
+lazy from swimnomad.protocol.cluster_events import RunObserver
+lazy from swimnomad.tools.report.page import write_page
+lazy from swimnomad.tools.report.recorder import Recorder
 
 RECORD_NAME = "record.jsonl"
 PAGE_NAME = "report.html"
@@ -21,8 +20,6 @@ def recorded(directory: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
 
     Write errors go to `unwritten`, so that the run's result is not lost.
     """
-    from swimnomad.tools.report.recorder import Recorder
-
     recorder = Recorder(directory / RECORD_NAME)
     try:
         yield recorder
@@ -41,6 +38,4 @@ def recorded(directory: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
 
 def write_page_in(directory: Path, *, is_trusted: bool = False) -> None:
     """Generate the HTML report for the record in a directory; see `write_page`."""
-    from swimnomad.tools.report.page import write_page
-
     write_page(directory / RECORD_NAME, directory / PAGE_NAME, is_trusted=is_trusted)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import click
+lazy import msgspec
 
 from swimnomad.base.output_kinds import PACKET_TRACE
 from swimnomad.base.outputs import STDOUT, Output, check_outputs
@@ -21,6 +22,12 @@ from swimnomad.cli.simulate.packet_options import (
     packet_options,
 )
 from swimnomad.errors import UsageError
+lazy from swimnomad.cli.common.output import echo_line, json_text
+lazy from swimnomad.journal.ending import JournalEnding
+lazy from swimnomad.journal.replay import replay
+lazy from swimnomad.products.configuration.values import given_keys
+lazy from swimnomad.tools.captures.files import CaptureFile, is_capture
+lazy from swimnomad.tools.captures.trace import CaptureTrace
 
 
 @click.command("replay")
@@ -56,10 +63,6 @@ def command(
     With --packets, print the gossip messages of all nodes instead. FILE can then also be a pcap or
     pcapng file from tcpdump or Wireshark.
     """
-    from swimnomad.cli.common.output import echo_line, json_text
-    from swimnomad.journal.replay import replay
-    from swimnomad.tools.captures.files import is_capture
-
     if packets is not None:
         nodes = (*packets.nodes, node) if node else packets.nodes
         json_path = packets.json_path or (STDOUT if as_json else None)
@@ -76,8 +79,6 @@ def command(
             result = replay(lines, node)
     difference = result.difference
     if as_json:
-        import msgspec
-
         found = {"node": node, "equal": difference is None, **msgspec.to_builtins(result)}
         click.echo(json_text(found))
     elif difference is None:
@@ -96,10 +97,6 @@ def command(
 
 
 def _trace(path: Path, packets: PacketOptions, key_file: Path | None) -> None:
-    from swimnomad.cli.common.output import echo_line
-    from swimnomad.products.configuration.values import given_keys
-    from swimnomad.tools.captures.files import is_capture
-
     inputs = filter(None, [path, key_file])
     check_outputs(inputs, [Output("--packet-json", packets.json_path, PACKET_TRACE)])
     keys, unwritten = given_keys(key_file) if key_file else (), Unwritten()
@@ -119,8 +116,6 @@ def _trace_journal(
     file: io.BufferedReader, packets: PacketOptions, unwritten: Unwritten
 ) -> list[str]:
     """Write the trace of a journal, and return the notes for standard error."""
-    from swimnomad.journal.ending import JournalEnding
-
     ending = JournalEnding()
     with opened_trace(packets, unwritten) as trace, _journal_lines(file) as lines:
         trace.feed(ending.watch(lines))
@@ -133,9 +128,6 @@ def _trace_capture(
     file: io.BufferedReader, packets: PacketOptions, keys: tuple[bytes, ...], unwritten: Unwritten
 ) -> list[str]:
     """Write the trace of a capture, and return the notes for standard error."""
-    from swimnomad.tools.captures.files import CaptureFile
-    from swimnomad.tools.captures.trace import CaptureTrace
-
     capture = CaptureFile(file)
     with opened_lines(packets, unwritten) as lines:
         trace = CaptureTrace(lines.write, packets.selected, keys)

@@ -1,6 +1,7 @@
 """`swimnomad report`: generate an HTML report from a recorded run."""
 
 from pathlib import Path
+lazy import webbrowser
 
 import click
 
@@ -10,6 +11,7 @@ from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
 from swimnomad.cli.simulate.run_options import refuse_stdout
+lazy from swimnomad.tools.report.page import write_page
 
 
 @click.command("report")
@@ -49,8 +51,6 @@ def write_page_of(record: Path, page: Path) -> None:
         UsageError: If the record is invalid, or the page must not be written.
         FileNotWritten: If the page cannot be written.
     """
-    from swimnomad.tools.report.page import write_page
-
     check_outputs([record], [Output("--output", page, RUN_PAGE)])
     with writing(page):
         write_page(record, page)
@@ -63,7 +63,5 @@ def open_page(page: Path) -> None:
 
 def open_address(url: str, called: str) -> None:
     """Open a URL in the browser, or print a notice naming `called` if there is no browser."""
-    import webbrowser
-
     if not webbrowser.open(url):
         click.echo(f"cannot open {called}: no browser found", err=True)

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -31,10 +30,12 @@ from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.runs import Runs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.scenario.spec.quantities import SEED_MAX
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.tools.sweep.grid import Setting
+lazy from swimnomad.cli.simulate.recording import PAGE_NAME
+lazy from swimnomad.cli.simulate.report import open_page
+lazy from swimnomad.cli.simulate.report_directory import INDEX
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+lazy from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Setting
 
 
 @click.command("run")
@@ -177,8 +178,6 @@ def command(
 
     Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
     """
-    from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
-
     programs = ProgramChoice(program, binary, allow_commands, app, app_members)
     if attach is None:
         programs.check_backends(backend)
@@ -190,8 +189,6 @@ def command(
     if like is not None and not capabilities(backend).is_simulated:
         raise click.UsageError("--like requires the sim or model backend")
     if nodes or product:
-        from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Setting
-
         short = {NODES_KEY: nodes, PRODUCT_KEY: product}
         settings += tuple(Setting(key, (str(value),)) for key, value in short.items() if value)
     for setting in settings:
@@ -262,10 +259,6 @@ def command(
         seeds = seeds or range(one, one + 1)
         status = runs.run_many(seeds, jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
-        from swimnomad.cli.simulate.recording import PAGE_NAME
-        from swimnomad.cli.simulate.report import open_page
-        from swimnomad.cli.simulate.report_directory import INDEX
-
         open_page(report / (INDEX if is_many else PAGE_NAME))
     return status
 

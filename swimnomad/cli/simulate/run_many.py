@@ -23,10 +23,10 @@ from swimnomad.scenario.forecast import Forecast
 from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.steps.rollout import rollout_of
 from swimnomad.tools.batch.sample import first_unpassed
+lazy from swimnomad.scenario.facts.events import OnProgress
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
-    from swimnomad.scenario.facts.events import OnProgress
     from swimnomad.scenario.results.result import Result
     from swimnomad.scenario.steps.base.scenario import Scenario
 

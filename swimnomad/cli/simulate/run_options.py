@@ -3,19 +3,17 @@
 import re
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from collections.abc import Iterable
 
 import click
 
 from swimnomad.base.outputs import STDOUT
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.scenario.spec.quantities import LARGE, SEED_MAX
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.sweep.grid import Setting
+lazy from swimnomad.cli.common.output import echo_wrapped
+lazy from swimnomad.scenario.files.programs import stand_in_notes
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.sweep.grid import Setting, parse_setting
 
 SEEDS_MAX = 1_000_000
 
@@ -36,8 +34,6 @@ def _parse_seeds(text: str) -> range:
 def parse_settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     if not texts:  # Most runs need not import the sweep's modules.
         return ()
-    from swimnomad.tools.sweep.grid import parse_setting
-
     return tuple(map(parse_setting, texts))
 
 
@@ -85,9 +81,6 @@ junit_option = output_option(
 
 def echo_model_limits(scenarios: Iterable[Scenario]) -> None:
     """Print the simulation's limits to standard error, for a command with many results."""
-    from swimnomad.cli.common.output import echo_wrapped
-    from swimnomad.scenario.files.programs import stand_in_notes
-
     notes = (note for scenario in scenarios for note in stand_in_notes(scenario, "sim"))
     for note in dict.fromkeys(notes):
         echo_wrapped(note, err=True)

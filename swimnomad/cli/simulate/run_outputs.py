@@ -10,6 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+lazy from rich.console import Console
+lazy from rich.filesize import decimal
 
 from swimnomad.base.output_kinds import (
     AGENT_JOURNAL,
@@ -27,15 +29,32 @@ from swimnomad.base.outputs import STDOUT, Output, check_outputs, write_output
 from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import DISK_FULL, error_text
-from swimnomad.scenario.spec.capabilities import capabilities
+lazy from swimnomad.base import junit
 lazy from swimnomad.base.seals import is_output
+lazy from swimnomad.cli.common.output import PIPE_WIDTH
+lazy from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
+lazy from swimnomad.cli.simulate.report_directory import (
+    AGENTS,
+    JOURNAL,
+    RESULT,
+    TEXT,
+    agent_files,
+    clear_report,
+    report_file,
+    run_files,
+)
+lazy from swimnomad.cli.simulate.run_many import Case
+lazy from swimnomad.scenario.files.masking import without_keys
+lazy from swimnomad.scenario.results.junit import suite_of
+lazy from swimnomad.scenario.results.result import Result
+lazy from swimnomad.scenario.results.terminal import print_report
+lazy from swimnomad.scenario.spec.capabilities import capabilities
+lazy from swimnomad.scenario.spec.cluster import FIRST_KEY
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.packet_options import PacketOptions
-    from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
-    from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.steps.base.scenario import Scenario
 
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""
@@ -95,8 +114,6 @@ class RunOutputs:
         """Keep a scenario's own gossip key out of the report. A replay needs it in the journal."""
         if self.report is None or self.journal is not None or not self.has_journals:
             return
-        from swimnomad.scenario.files.masking import without_keys
-
         if any(without_keys(scenario) != scenario for scenario in scenarios):
             self.has_journals = False
             click.echo(KEY_NOTICE, err=True)
@@ -106,8 +123,6 @@ class RunOutputs:
         """Prepare and return the report directory of a single run, if there is one."""
         if self.report is None:
             return None
-        from swimnomad.cli.simulate.report_directory import clear_report
-
         clear_report(self.report, inputs, self._run_files(self.report, backend, scenario))
         return self._create_directory(self.report)
 
@@ -116,8 +131,6 @@ class RunOutputs:
         self.write_json(result.to_json())
         if directory is None:
             return
-        from swimnomad.cli.simulate.recording import PAGE_NAME
-
         self._save(directory, result)
         if (directory / PAGE_NAME).exists():
             self._print_paths("report", directory / PAGE_NAME)
@@ -132,7 +145,6 @@ class RunOutputs:
         """Prepare the report directory of several runs. `repeat` returns the command of one."""
         if self.report is None:
             return
-        from swimnomad.cli.simulate.report_directory import clear_report, report_file
         from swimnomad.cli.simulate.run_reports import RunReports
 
         reports = self._reports = RunReports(self.report, backend, cases, repeat, self.unwritten)
@@ -145,8 +157,6 @@ class RunOutputs:
         clear_report(self.report, inputs, outputs, stems)
 
     def _run_files(self, directory: Path, backend: str, scenario: Scenario) -> list[Output]:
-        from swimnomad.cli.simulate.report_directory import run_files
-
         features = capabilities(backend)
         agents = () if features.is_simulated else scenario.cluster.node_regions
         has_journal = features.has_journal and self.has_journals and self.journal is None
@@ -156,16 +166,12 @@ class RunOutputs:
         """Return the path of the journal of a run with this report directory, if it is saved."""
         if self.journal is not None or directory is None:
             return self.journal
-        from swimnomad.cli.simulate.report_directory import JOURNAL
-
         return directory / JOURNAL if self.has_journals else None
 
     def agents_in(self, directory: Path | None) -> Path | None:
         """Return where a run with this report directory saves the files of real agents."""
         if directory is None:
             return None
-        from swimnomad.cli.simulate.report_directory import AGENTS
-
         return directory / AGENTS
 
     def add_run(self, case: Case, result: Result) -> None:
@@ -176,8 +182,6 @@ class RunOutputs:
 
     def _save(self, directory: Path, result: Result) -> None:
         """Write a finished run's report files and remove unwanted journals."""
-        from swimnomad.cli.simulate.report_directory import JOURNAL, RESULT, TEXT, agent_files
-
         with self.unwritten.deferred(directory):
             if self._has_apps and _has_own_key(directory / JOURNAL):
                 (directory / JOURNAL).unlink()
@@ -205,9 +209,6 @@ class RunOutputs:
         """Write the results to `--junit`, if it was given. `total` runs were requested."""
         if self.junit is None:
             return
-        from swimnomad.base import junit
-        from swimnomad.scenario.results.junit import suite_of
-
         suites = [
             suite_of(one, file.word, file.own_path, repeat(file, one.seed)) for file, one in results
         ]
@@ -224,8 +225,6 @@ class RunOutputs:
 
     def _create_directory(self, directory: Path) -> Path | None:
         """Create the directory of a run; return None if the disk is full."""
-        from swimnomad.cli.simulate.recording import RECORD_NAME
-
         try:
             directory.mkdir(parents=True, exist_ok=True)
             # A run fails if it cannot create its record.
@@ -248,8 +247,6 @@ class RunOutputs:
 
     def _print_paths(self, label: str, page: Path) -> None:
         """Print the report's path to standard error, so that `--json -` stays parseable."""
-        from rich.filesize import decimal
-
         click.echo(f"{label}: {page}", err=True)
         if self._journal_bytes >= LARGE_JOURNAL_BYTES:
             size = decimal(self._journal_bytes, precision=0)
@@ -258,8 +255,6 @@ class RunOutputs:
 
 def _has_own_key(journal: Path) -> bool:
     """Return whether a node in a simulation's journal has booted with a key that is not public."""
-    from swimnomad.scenario.spec.cluster import FIRST_KEY
-
     if not is_output(journal, SIMULATED_JOURNAL):
         return False
     public = f'"keys":["{FIRST_KEY.hex()}"]'.encode()
@@ -268,11 +263,6 @@ def _has_own_key(journal: Path) -> bool:
 
 
 def _report_text(result: Result) -> str:
-    from rich.console import Console
-
-    from swimnomad.cli.common.output import PIPE_WIDTH
-    from swimnomad.scenario.results.terminal import print_report
-
     text = io.StringIO()
     print_report(result, Console(file=text, width=PIPE_WIDTH), verbose=True)
     return text.getvalue()

@@ -13,11 +13,11 @@ from swimnomad.cli.simulate.report_directory import INDEX, TEXT, seed_name
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.overview import RunSet, overview_page, run_address, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns
+lazy from swimnomad.scenario.results.result import Result
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
-    from swimnomad.scenario.results.result import Result
 
 
 @dataclass

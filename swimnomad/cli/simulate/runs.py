@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+lazy import msgspec
+lazy from msgspec.structs import replace
 
 from swimnomad.base.inputs import files_read
 from swimnomad.cli.common.attaching import described, echo_cluster, echo_notes
@@ -20,19 +22,36 @@ from swimnomad.cli.simulate.run_options import echo_model_limits
 from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import UsageError
+lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
+lazy from swimnomad.cli.common.output import console
+lazy from swimnomad.cli.common.progress import run_progress
+lazy from swimnomad.cli.simulate.model_progress import model_progress
+lazy from swimnomad.cli.simulate.narrator import DemoNarrator, Narrator
+lazy from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
+lazy from swimnomad.cli.simulate.run_many import Case, ManyRuns
+lazy from swimnomad.protocol.cluster_events import RunObserver, fan_out, ignore
+lazy from swimnomad.scenario.backends.sim.log_files import check_log_directory, logs_in
+lazy from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+lazy from swimnomad.scenario.facts.events import OnProgress
+lazy from swimnomad.scenario.forecast import (
+    Forecast,
+    advice_before_run,
+    is_quick_on_sim,
+    run_cost,
+    speed_hints,
+)
+lazy from swimnomad.scenario.results.result import Result
+lazy from swimnomad.scenario.results.terminal import print_report
+lazy from swimnomad.scenario.run import RunOptions, check_machine, run_scenario
+lazy from swimnomad.scenario.spec.capabilities import capabilities
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.batch.many import Job, run_jobs
+lazy from swimnomad.tools.engines import Engine, JobCrashed, WorkerDied, core_count
+lazy from swimnomad.tools.report.recorder import Recorder
 
 if TYPE_CHECKING:
-    from swimnomad.cli.simulate.run_many import Case
     from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.protocol.cluster_events import RunObserver
-    from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-    from swimnomad.scenario.facts.events import OnProgress
     from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.run import RunOptions
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.batch.many import Job
-    from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.grid import Setting
 
 
@@ -60,11 +79,6 @@ class Runs:
 
     def __post_init__(self) -> None:
         """Load every scenario up front, so that an invalid file is reported before any run."""
-        from msgspec.structs import replace
-
-        from swimnomad.scenario.run import check_machine
-        from swimnomad.scenario.spec.capabilities import capabilities
-
         found = described(self.running)
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {
@@ -76,8 +90,6 @@ class Runs:
         if self.backend == "sim":
             self.outputs.omit_journals_with_keys(self.scenarios.values())
         if self.logs is not None:
-            from swimnomad.scenario.backends.sim.log_files import check_log_directory
-
             for scenario in self.scenarios.values():
                 check_log_directory(self.logs, self._inputs, scenario.cluster.node_regions)
         if self.skip_idle:
@@ -91,10 +103,6 @@ class Runs:
 
     def run_one(self, seed: int) -> int:
         """Run one scenario with one seed and return the exit status."""
-        from swimnomad.cli.common.output import console
-        from swimnomad.scenario.forecast import advice_before_run, is_quick_on_sim
-        from swimnomad.scenario.results.terminal import print_report
-
         ((file, scenario),) = self.scenarios.items()
         is_quick = self.backend == "sim" and is_quick_on_sim(scenario)
         if self.backend == "sim":
@@ -110,9 +118,6 @@ class Runs:
         elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
-            from swimnomad.cli.common.progress import run_progress
-            from swimnomad.cli.simulate.model_progress import model_progress
-
             is_model = self.backend == "model"
             with model_progress(scenario) if is_model else run_progress(1) as progress:
                 result = self._run(
@@ -129,12 +134,6 @@ class Runs:
 
     def run_many(self, seeds: range, processes: int | None) -> int:
         """Run every scenario with every seed and return the exit status."""
-        import msgspec
-
-        from swimnomad.cli.simulate.run_many import Case, ManyRuns
-        from swimnomad.scenario.forecast import Forecast, run_cost, speed_hints
-        from swimnomad.tools.engines import core_count
-
         echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))
         if self.backend == "sim":
             echo_model_limits(self.scenarios.values())
@@ -185,9 +184,6 @@ class Runs:
         self, engine: Engine, cases: Sequence[Case]
     ) -> Generator[tuple[int, int, Result]]:
         """Like `_run_in_turn`, but on an engine's workers."""
-        from swimnomad.tools.batch.many import run_jobs
-        from swimnomad.tools.engines import JobCrashed, WorkerDied
-
         seeds = cases[0].seeds  # All cases use the same seeds.
 
         def case_and_seed(job: int) -> tuple[int, int]:
@@ -215,10 +211,6 @@ class Runs:
 
     def _run_on_cluster(self, scenario: Scenario, seed: int, directory: Path | None) -> Result:
         """Execute a single run on the Dask cluster."""
-        from swimnomad.cli.common.progress import run_progress
-        from swimnomad.cli.simulate.recording import PAGE_NAME, write_page_in
-        from swimnomad.tools.batch.many import run_jobs
-
         with opened_engine(None, self.cluster, [scenario], self.backend) as engine, run_progress(1):
             jobs = [self._job(scenario, seed, directory)]
             ((_, result),) = run_jobs(engine, jobs, self.outputs.unwritten.add)
@@ -230,16 +222,10 @@ class Runs:
 
     def _job(self, scenario: Scenario, seed: int, directory: Path | None) -> Job:
         """Return the engine job for one run."""
-        from swimnomad.cli.simulate.recording import RECORD_NAME
-        from swimnomad.tools.batch.many import Job
-        from swimnomad.tools.report.recorder import Recorder
-
         record = None if directory is None else directory / RECORD_NAME
         return Job(scenario, seed, self._options(directory), record, Recorder)
 
     def _options(self, directory: Path | None) -> RunOptions:
-        from swimnomad.scenario.run import RunOptions
-
         return RunOptions(
             on=self.backend,
             running=self.running,
@@ -264,21 +250,11 @@ class Runs:
         on_clock: Callable[[Callable[[], float]], None] | None = None,
     ) -> Result:
         """Execute one run in this process."""
-        from msgspec.structs import replace
-
-        from swimnomad.protocol.cluster_events import fan_out, ignore
-        from swimnomad.scenario.run import run_scenario
-
         observers: list[RunObserver] = []
         if self.narrate:
-            from swimnomad.cli.common.output import console
-            from swimnomad.cli.simulate.narrator import DemoNarrator, Narrator
-
             observers.append((DemoNarrator if self.base else Narrator)(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if directory is not None:
-            from swimnomad.cli.simulate.recording import recorded
-
             recording = recorded(directory, self.outputs.unwritten)
         packets = self.outputs.packets
         tracing = (
@@ -286,8 +262,6 @@ class Runs:
         )
         guard: AbstractContextManager[None] = nullcontext()
         if not self._capabilities.is_simulated:  # Stop real agents on SIGTERM too.
-            from swimnomad.cli.common.interrupts import endings_as_interrupts
-
             guard = endings_as_interrupts()
         try:
             with guard, recording as recorder, self._node_logs() as logs, tracing as trace:
@@ -310,8 +284,6 @@ class Runs:
     def _node_logs(self) -> AbstractContextManager[NodeLogs | None]:
         if self.logs is None:
             return nullcontext()
-        from swimnomad.scenario.backends.sim.log_files import logs_in
-
         return logs_in(self.logs, self.outputs.unwritten.add)
 
     def _report_bug(self, file: ScenarioFile, seed: int, why: str = "internal error") -> None:

@@ -4,14 +4,12 @@ import os
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy from click.shell_completion import CompletionItem
 
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
+lazy from swimnomad.scenario.files.shipped import find_scenario, scenario_names, suggest_scenario
 
 ENDINGS = (".yaml", ".yml")
 
@@ -52,8 +50,6 @@ class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in
         path = Path(value)
         if os.path.lexists(value):
             return ScenarioFile(value, path)
-        from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
-
         if (shipped := find_scenario(value)) is not None:
             return ScenarioFile(value, shipped)
         text = f"{value}: No such file"
@@ -65,8 +61,6 @@ class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem]:
         """Complete built-in scenario names and file paths."""
-        from click.shell_completion import CompletionItem
-
         # The shell's own file completion is better, but cannot be mixed with other candidates.
         if names := complete_name(incomplete):
             return [*names, *map(CompletionItem, _files(incomplete))]
@@ -75,10 +69,6 @@ class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in
 
 def complete_name(incomplete: str) -> list[CompletionItem]:
     """Return completions for the built-in scenario names with this prefix."""
-    from click.shell_completion import CompletionItem
-
-    from swimnomad.scenario.files.shipped import scenario_names
-
     return [CompletionItem(name) for name in scenario_names() if name.startswith(incomplete)]
 
 

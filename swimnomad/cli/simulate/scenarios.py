@@ -3,7 +3,6 @@
 import shlex
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,9 +12,17 @@ from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import json_option
 from swimnomad.cli.simulate.scenario_file import complete_name
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.files.shipped import ShippedScenario
+lazy from swimnomad.cli.common.output import json_text
+lazy from swimnomad.scenario.files.shipped import (
+    SCHEMA_NAME,
+    ShippedScenario,
+    find_network,
+    find_scenario,
+    schema_path,
+    shipped_scenarios,
+    suggest_scenario,
+    traces_of,
+)
 
 _BACKENDS = {
     "all": "",
@@ -29,8 +36,6 @@ PIPE_WIDTH = 10_000
 
 def _file_of(ctx: click.Context, _param: click.Parameter, name: str) -> Path:
     """Return the path of a built-in scenario or, for `show`, of a built-in network."""
-    from swimnomad.scenario.files.shipped import find_network, find_scenario, suggest_scenario
-
     path = find_scenario(name)
     if path is None and ctx.info_name == "show":
         path = find_network(name)
@@ -58,12 +63,8 @@ def command(ctx: click.Context, *, as_json: bool) -> None:
     """
     if ctx.invoked_subcommand is not None:
         return
-    from swimnomad.scenario.files.shipped import shipped_scenarios
-
     scenarios = shipped_scenarios()
     if as_json:
-        from swimnomad.cli.common.output import json_text
-
         click.echo(json_text([{**vars(one), "path": str(one.path)} for one in scenarios]))
         return
     click.echo(_listing(scenarios))
@@ -101,8 +102,6 @@ def copy(shipped: Path, file: Path | None) -> None:
     are copied too, along with the JSON Schema for editor completion and validation. Existing files
     are never overwritten.
     """
-    from swimnomad.scenario.files.shipped import SCHEMA_NAME, schema_path, traces_of
-
     file = file or Path(shipped.name)
     if file.is_dir():
         file /= shipped.name

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -36,14 +35,25 @@ from swimnomad.cli.simulate.run_options import (
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import UsageError
-
-if TYPE_CHECKING:
-    from swimnomad.tools.engines import Engine
-    from swimnomad.tools.sweep.grid import Setting
-    from swimnomad.tools.sweep.limit.runs import LimitSweep
-    from swimnomad.tools.sweep.limit.values import Range
-    from swimnomad.tools.sweep.store import RunStore
-    from swimnomad.tools.sweep.sweep import Sweep
+lazy from swimnomad.cli.simulate.batch_progress import (
+    SLOW_SECONDS,
+    batch_progress,
+    echo_estimate,
+    is_slow,
+    time_left,
+)
+lazy from swimnomad.cli.simulate.report import open_page
+lazy from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
+lazy from swimnomad.scenario.forecast import speed_hints
+lazy from swimnomad.scenario.spec.units import write_duration
+lazy from swimnomad.tools.batch.harm import harms_in
+lazy from swimnomad.tools.engines import Engine, JobCrashed
+lazy from swimnomad.tools.sweep.grid import Setting, choose_grid
+lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
+lazy from swimnomad.tools.sweep.limit.text import limit_table
+lazy from swimnomad.tools.sweep.limit.values import Range, parse_range
+lazy from swimnomad.tools.sweep.store import RunStore
+lazy from swimnomad.tools.sweep.sweep import Sweep
 
 SEEDS = "1..20"
 LIMIT_SEEDS = range(1, 10_001)
@@ -61,8 +71,6 @@ CONFIRM_MIN_SECONDS = 600.0
 
 @option_reader
 def _parse_limit(text: str) -> Range:
-    from swimnomad.tools.sweep.limit.values import parse_range
-
     return parse_range(text)
 
 
@@ -165,14 +173,6 @@ def command(
     invalid usage or an invalid file. With --limit, 0 means that every search found a limit or
     passed over the whole range.
     """
-    from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
-    from swimnomad.scenario.forecast import speed_hints
-    from swimnomad.scenario.spec.units import write_duration
-    from swimnomad.tools.sweep.grid import choose_grid
-    from swimnomad.tools.sweep.limit.runs import LimitSweep
-    from swimnomad.tools.sweep.limit.text import limit_table
-    from swimnomad.tools.sweep.sweep import Sweep
-
     if span is None and not settings:
         raise click.UsageError("expected --set KEY=VALUE,... or --limit KEY=LOW..HIGH")
     if span is not None and any(setting.key == span.key for setting in settings):
@@ -259,8 +259,6 @@ def _blaming_limit(span: Range | None) -> Iterator[None]:
 
 
 def _announce(index: Path | None, *, open_browser: bool) -> None:
-    from swimnomad.cli.simulate.report import open_page
-
     if index is not None:
         click.echo(f"report: {index}", err=True)
         if open_browser:
@@ -269,8 +267,6 @@ def _announce(index: Path | None, *, open_browser: bool) -> None:
 
 def _search(search: LimitSweep, engine: Engine, store: RunStore | None, time_limit: float) -> bool:
     """Execute the runs of `--limit`, and return whether they were not interrupted."""
-    from swimnomad.cli.simulate.batch_progress import SLOW_SECONDS, batch_progress
-    from swimnomad.tools.engines import JobCrashed
 
     def status() -> str:
         runs = plural(search.finished, "run")
@@ -301,14 +297,6 @@ def _search(search: LimitSweep, engine: Engine, store: RunStore | None, time_lim
 
 def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool) -> bool:
     """Execute the runs that are not cached, and return whether all of them finished."""
-    from swimnomad.cli.simulate.batch_progress import (
-        batch_progress,
-        echo_estimate,
-        is_slow,
-        time_left,
-    )
-    from swimnomad.tools.engines import JobCrashed
-
     kept = sweep.find_kept()
     combinations, seeds = plural(len(sweep.grid), "combination"), plural(len(sweep.seeds), "seed")
     text = f"{combinations} × {seeds} = {plural(sweep.total, 'run')}"
@@ -350,8 +338,6 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
 
 def _row_so_far(sweep: Sweep, place: int) -> str:
     """Describe the worst harm in the finished runs of a combination."""
-    from swimnomad.tools.batch.harm import harms_in
-
     sample = sweep.outcomes.sample(place)
     worst = next((harm.describe(sample) for harm in harms_in(sample)), "no harm was observed")
     return f"{sweep.outcomes.name(place)}, {plural(len(sample.seeds), 'run')}: {worst}"

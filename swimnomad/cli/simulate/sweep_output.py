@@ -8,9 +8,11 @@ from contextlib import closing
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy import pyarrow
+lazy from pyarrow import parquet
+lazy from rich.text import Text
 
 from swimnomad.base.output_kinds import OVERVIEW_PAGE, SWEEP_CSV, SWEEP_JSON, SWEEP_PARQUET
 from swimnomad.base.outputs import STDOUT, Output, write_output
@@ -33,14 +35,11 @@ from swimnomad.tools.sweep.outcomes import (
 )
 from swimnomad.tools.sweep.page import sweep_page
 from swimnomad.tools.sweep.slowest import PAGES_MAX, SlowestRuns
-
-if TYPE_CHECKING:
-    from rich.text import Text
-
-    from swimnomad.tools.sweep.grid import Grid
-    from swimnomad.tools.sweep.limit.results import LimitTable
-    from swimnomad.tools.sweep.limit.runs import LimitSweep
-    from swimnomad.tools.sweep.sweep import Sweep
+lazy from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
+lazy from swimnomad.tools.sweep.grid import Grid
+lazy from swimnomad.tools.sweep.limit.results import LimitTable
+lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
+lazy from swimnomad.tools.sweep.sweep import Sweep
 
 GAP = 2
 """Spaces between two columns."""
@@ -105,8 +104,6 @@ class SweepFiles:
 
 def _print_limits(limits: LimitTable, grid: Grid) -> None:
     """Print the conclusion and, if there are settings, one row per combination."""
-    from swimnomad.cli.common.output import echo_table, echo_wrapped
-
     for sentence in limits.conclusion:
         echo_wrapped(sentence)
     if limits.settings:
@@ -127,8 +124,6 @@ def _print_table(table: SweepTable, grid: Grid, checked: Container[str]) -> None
     Measures that are equal in all rows, or do not fit the terminal, are listed below the table.
     The `checked` measures, which the file's checks judge, are always shown if they differ.
     """
-    from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
-
     for sentence in table.conclusion:
         echo_wrapped(sentence)
     found = table.combinations
@@ -207,8 +202,6 @@ def _columns(table: SweepTable, checked: Container[str]) -> Iterator[_Column]:
 
 def _cell(lines: Sequence[str]) -> Text:
     """Return a table cell that shows a value with its confidence interval dimmed below it."""
-    from rich.text import Text
-
     value, *below = map(printable, lines)
     return Text("\n").join([Text(value), *(Text(line, style="dim") for line in below)])
 
@@ -248,9 +241,6 @@ def _check_parquet(path: Path) -> None:
 
 
 def _parquet(rows: Iterator[Row]) -> bytes:
-    import pyarrow
-    from pyarrow import parquet
-
     listed = list(rows)
     # Declare the types: pyarrow cannot infer one for a column that has only nulls.
     types = {str: pyarrow.string(), int: pyarrow.int64(), bool: pyarrow.bool_()}

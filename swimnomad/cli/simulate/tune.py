@@ -6,9 +6,11 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from time import monotonic
-from typing import TYPE_CHECKING
 
 import click
+lazy from msgspec.structs import replace
+lazy from rich.progress import SpinnerColumn, TextColumn
+lazy from rich.table import Column
 
 from swimnomad.base.inputs import files_read
 from swimnomad.base.output_kinds import SCENARIO, TUNE_JSON, TUNE_PAGE
@@ -25,11 +27,25 @@ from swimnomad.cli.simulate.engine_options import (
 from swimnomad.cli.simulate.program_options import binary_option
 from swimnomad.cli.simulate.run_options import echo_model_limits, output_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
-
-if TYPE_CHECKING:
-    from swimnomad.tools.tune.advice import Advice
-    from swimnomad.tools.tune.search import TuneProgress
-    from swimnomad.tools.tune.targets import Targets
+lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
+lazy from swimnomad.cli.common.output import echo_table, echo_wrapped
+lazy from swimnomad.cli.common.progress import progress_bar
+lazy from swimnomad.cli.simulate.tune_files import (
+    check_real,
+    compare_settings,
+    save_advice,
+    saved_path,
+)
+lazy from swimnomad.cli.simulate.tune_rollout import tune_rollout
+lazy from swimnomad.scenario.steps.rollout import rollout_of
+lazy from swimnomad.tools.tune.advice import Advice
+lazy from swimnomad.tools.tune.limits import check_possible
+lazy from swimnomad.tools.tune.page import advice_page
+lazy from swimnomad.tools.tune.search import TuneProgress
+lazy from swimnomad.tools.tune.showing import progress_text, table
+lazy from swimnomad.tools.tune.targets import Targets, read_targets
+lazy from swimnomad.tools.tune.trials import choose_simulator
+lazy from swimnomad.tools.tune.tuning import find_settings
 
 LOG_EVERY = 5.0
 """Seconds between progress lines if standard error is not a terminal."""
@@ -149,22 +165,6 @@ def command(
     Exit status: 0 if all targets are met, 1 if one is missed or unknown, or if real agents disagree
     with the simulator, 2 for invalid usage or impossible targets.
     """
-    from msgspec.structs import replace
-
-    from swimnomad.cli.common.interrupts import endings_as_interrupts
-    from swimnomad.cli.simulate.tune_files import (
-        check_real,
-        compare_settings,
-        save_advice,
-        saved_path,
-    )
-    from swimnomad.scenario.steps.rollout import rollout_of
-    from swimnomad.tools.tune.limits import check_possible
-    from swimnomad.tools.tune.page import advice_page
-    from swimnomad.tools.tune.targets import read_targets
-    from swimnomad.tools.tune.trials import choose_simulator
-    from swimnomad.tools.tune.tuning import find_settings
-
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
     path = None if scenario is None else scenario.path
     if like is not None and scenario is None:
@@ -185,8 +185,6 @@ def command(
     if targets.scenario is not None:
         echo_model_limits([targets.scenario])
     if targets.scenario is not None and is_rollout:
-        from swimnomad.cli.simulate.tune_rollout import tune_rollout
-
         if file or given or check or binary or on == "model":
             raise click.UsageError("a rollout takes no other targets, no --check and no --on model")
         cluster_now = targets.cluster(targets.current, targets.members)
@@ -228,9 +226,6 @@ def command(
 
 
 def _print(advice: Advice) -> None:
-    from swimnomad.cli.common.output import echo_table, echo_wrapped
-    from swimnomad.tools.tune.showing import table
-
     for sentence in advice.conclusion:
         echo_wrapped(sentence)
     if advice.conclusion:
@@ -251,8 +246,6 @@ def _print(advice: Advice) -> None:
 @contextmanager
 def _progress(targets: Targets, limit: float) -> Iterator[Callable[[TuneProgress], None]]:
     """Yield a callback that shows what is being simulated, on standard error."""
-    from swimnomad.tools.tune.showing import progress_text
-
     shown_at = start = monotonic()
 
     def show(write: Callable[[str], None], every: float, progress: TuneProgress) -> None:
@@ -264,11 +257,6 @@ def _progress(targets: Targets, limit: float) -> Iterator[Callable[[TuneProgress
     if not sys.stderr.isatty():
         yield partial(show, lambda text: click.echo(text.replace("\n", "; "), err=True), LOG_EVERY)
         return
-    from rich.progress import SpinnerColumn, TextColumn
-    from rich.table import Column
-
-    from swimnomad.cli.common.progress import progress_bar
-
     text = TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=False))
     with progress_bar(SpinnerColumn(), text) as bar:
         task = bar.add_task("starting")

@@ -4,19 +4,24 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 
 import click
+lazy from msgspec.structs import replace
 
 from swimnomad.base.output_kinds import SCENARIO
 from swimnomad.base.outputs import write_output
 from swimnomad.cli.common.failures import Unwritten, writing
 from swimnomad.cli.simulate.program_options import ProgramChoice
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.scenario import Scenario
-    from swimnomad.tools.tune.advice import Advice
-    from swimnomad.tools.tune.targets import Targets
+lazy from swimnomad.cli.simulate.compare import compare_file
+lazy from swimnomad.products.catalog import product_named
+lazy from swimnomad.products.program import Program
+lazy from swimnomad.scenario.files.loader import check_scenario
+lazy from swimnomad.scenario.files.masking import shareable_yaml
+lazy from swimnomad.scenario.run import check_machine
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.tune.advice import Advice
+lazy from swimnomad.tools.tune.saving import demonstration, saved_scenarios
+lazy from swimnomad.tools.tune.targets import Targets
 
 SIM_RUNS = 100
 """Number of simulated runs used as the baseline for a real run."""
@@ -31,13 +36,6 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
     Raises:
         UsageError: If it cannot.
     """
-    from msgspec.structs import replace
-
-    from swimnomad.products.program import Program
-    from swimnomad.scenario.files.loader import check_scenario
-    from swimnomad.scenario.run import check_machine
-    from swimnomad.tools.tune.saving import demonstration
-
     programs = ProgramChoice(_real_product(targets, binary) if backend == "hosts" else "", binary)
     scenario = demonstration("--check", targets, targets.current)
     if programs.program:
@@ -52,8 +50,6 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
 
 def _real_product(targets: Targets, binary: str) -> str:
     """Return the name of the product to run on `hosts`, or an empty string for none."""
-    from swimnomad.products.catalog import product_named
-
     # Consul's two pools share their code, so the LAN pool can run with the WAN pool's timings.
     product = product_named(targets.definition.name.removesuffix("-wan"))
     if product.launcher is None:
@@ -72,8 +68,6 @@ def saved_path(directory: Path, name: str) -> Path:
 
 def save_advice(advice: Advice, directory: Path, unwritten: Unwritten) -> None:
     """Write scenarios that fail with the current settings, and pass with any recommended ones."""
-    from swimnomad.tools.tune.saving import saved_scenarios
-
     scenarios, do_differ = (_plain(advice), True) if advice.keep else saved_scenarios(advice)
     save_scenarios(scenarios, directory, unwritten)
     if not do_differ:
@@ -82,8 +76,6 @@ def save_advice(advice: Advice, directory: Path, unwritten: Unwritten) -> None:
 
 def _plain(advice: Advice) -> list[Scenario]:
     """Return small demonstrations. Settings that miss a target are not called recommended."""
-    from swimnomad.tools.tune.saving import demonstration
-
     targets, best = advice.targets, advice.recommended
     shown = {} if advice.keep and best.unmet else {"recommended": best.timings}
     if not advice.keep or best.unmet:
@@ -103,18 +95,11 @@ def save_scenarios(scenarios: Sequence[Scenario], directory: Path, unwritten: Un
 
 
 def _text(scenario: Scenario, file: Path) -> str:
-    from msgspec.structs import replace
-
-    from swimnomad.scenario.files.masking import shareable_yaml
-
     return shareable_yaml(replace(scenario, name=file.stem), f"Settings: {scenario.name}.")
 
 
 def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramChoice) -> bool:
     """Compare the settings on real agents with the simulator; return whether any differ."""
-    from swimnomad.cli.simulate.compare import compare_file
-    from swimnomad.products.program import Program
-
     agents = "swimnomad's agents with the product's settings, not the product itself"
     title = Program(product=programs.program).title if programs.program else agents
     click.echo(f"\nChecking on {backend} with {title}.", err=True)

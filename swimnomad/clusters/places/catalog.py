@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+lazy from swimnomad.base.api_addresses import is_api_address
+
 
 class PlaceKind(NamedTuple):
     """A kind of place.
@@ -31,9 +33,6 @@ PLACES = {
 
 def kind_of(target: str) -> PlaceKind:
     """Return the kind of place that a target selects."""
-    # Every run imports this module for the help of --attach, but few have a target.
-    from swimnomad.base.api_addresses import is_api_address
-
     if kind := PLACES.get(target.partition(":")[0]):
         return kind
     # A Compose project's name has neither a colon nor a dot.

@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import ClassVar, NoReturn, Protocol
+lazy import asyncio
 
 import trio
 
@@ -124,8 +125,6 @@ async def result_of[T](future: Future[T], *, shield: bool = False) -> T:
         with trio.CancelScope(shield=shield):
             await done.wait()
     else:
-        import asyncio
-
         finished = asyncio.Event()
         wake = partial(asyncio.get_running_loop().call_soon_threadsafe, finished.set)
         future.add_done_callback(on_done)

@@ -1,7 +1,6 @@
 """The TCP side of a gossip endpoint: the listener and the open connections."""
 
 import socket
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -13,9 +12,7 @@ from swimnomad.live.gossip.forking import close_on_fork
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.runtime.peer_guard import PeerGuard
 from swimnomad.protocol.swim.remarks import NoteRemark
-
-if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
-    from swimnomad.live.gossip.shim import FaultShim
+lazy from swimnomad.live.gossip.shim import FaultShim
 
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0

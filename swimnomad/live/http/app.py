@@ -9,7 +9,6 @@ import html
 import logging
 from contextlib import nullcontext
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 import msgspec
@@ -19,6 +18,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
 from starlette.routing import Route
+lazy from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from swimnomad.base.durations import Duration
 from swimnomad.base.names import is_loopback
@@ -50,11 +50,7 @@ from swimnomad.live.http.sending import (
 )
 from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.interfaces.failures import RequestFailed
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp, Message, Receive, Scope, Send
-
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 logger = logging.getLogger("swimnomad.http")
 AGENT = "swimnomad.agent"

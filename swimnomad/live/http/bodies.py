@@ -6,13 +6,12 @@ from typing import TYPE_CHECKING, NamedTuple
 import trio
 from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
+lazy from starlette.types import Receive, Scope
 
 from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 if TYPE_CHECKING:
-    from starlette.types import Receive, Scope
-
     from swimnomad.live.http.calls import Call
     from swimnomad.nomad.agent import Agent
 

@@ -9,7 +9,7 @@ the response is a 404 with the operation's `missing` text.
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 import msgspec
 
@@ -34,10 +34,7 @@ from swimnomad.nomad.api.fields import (
 from swimnomad.nomad.api.job_records import AllocStub, Deployment, Evaluation, JobStub
 from swimnomad.nomad.api.operations import Answered, Done, Operation, Read, Request, Write
 from swimnomad.nomad.interfaces.failures import RequestFailed
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
-
+lazy from swimnomad.nomad.agent import Agent
 
 LAST_CONTACT_MS_MAX = 9_223_372_036_854
 """Go's longest duration in milliseconds, reported when there has been no leader contact."""

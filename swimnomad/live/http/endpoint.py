@@ -1,16 +1,14 @@
 """The type of an entry in the routing table."""
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from swimnomad.live.http.bodies import Upload
 from swimnomad.live.http.calls import Call
 from swimnomad.nomad.api.operations import Operation, Right
+lazy from swimnomad.nomad.agent import Agent
 
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
-
-Handler = Callable[["Agent", Call], Awaitable[object]]
+type Handler = Callable[[Agent, Call], Awaitable[object]]
 """A request handler, which returns an `HttpAnswer`, an `AnswerStream` or a JSON value."""
 
 GET = ("GET",)

@@ -23,7 +23,6 @@ agent:write.
 """
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from swimnomad.base.durations import parse_duration
 from swimnomad.base.fault_json import fault_from_json
@@ -43,10 +42,8 @@ from swimnomad.nomad.api.answers import (
 from swimnomad.nomad.api.operations import Right
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.protocol.serf.inputs import NodeFilter, QueryFilter, SendQuery, TagFilter
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
-    from swimnomad.nomad.process.services import FaultPort
+lazy from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.process.services import FaultPort
 
 NUMBER_DIGITS_MAX = 20
 """Number of digits in the largest Lamport time."""

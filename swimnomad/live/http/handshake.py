@@ -9,15 +9,12 @@ import logging
 import math
 import socket
 import ssl
-from typing import TYPE_CHECKING
 
 import trio
 
 from swimnomad.live.http.lingering import linger
 from swimnomad.live.tls.failures import NOT_TLS, PLAIN_HTTP, describe_failure, unsent_alert
-
-if TYPE_CHECKING:
-    from swimnomad.live.tls.contexts import TlsServer
+lazy from swimnomad.live.tls.contexts import TlsServer
 
 logger = logging.getLogger("swimnomad.http")
 

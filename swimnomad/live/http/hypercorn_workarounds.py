@@ -24,23 +24,20 @@ The problems, and where each is worked around:
    be needed again for HTTP/2, which Nomad does not support (`_read_data`).
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 from hypercorn.events import Closed, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.typing import ConnectionState
 from hypercorn.utils import wrap_app
+lazy from hypercorn.config import Config
+lazy from hypercorn.events import Event
+lazy from hypercorn.trio.worker_context import WorkerContext
+lazy from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from swimnomad.live.http.lingering import linger
 from swimnomad.live.http.sending import UPGRADE
-
-if TYPE_CHECKING:
-    from hypercorn.config import Config
-    from hypercorn.events import Event
-    from hypercorn.trio.worker_context import WorkerContext
-    from starlette.types import ASGIApp, Message, Receive, Scope, Send
-
 
 PORTION = 8 * 1024
 """Maximum number of bytes per read."""

@@ -4,7 +4,6 @@ Source: nomad v1.0.4, command/agent/job_endpoint.go, http_oss.go.
 """
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -38,9 +37,7 @@ from swimnomad.nomad.interfaces.failures import (
     no_jobs,
 )
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 
 async def register(agent: Agent, call: Call) -> object:

@@ -3,8 +3,6 @@
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, KeyringOperationRequest.
 """
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from swimnomad.errors import KeyringError
@@ -13,9 +11,7 @@ from swimnomad.nomad.api.answers import Keys
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.protocol.gossip_keys import decode_base64
 from swimnomad.protocol.serf.inputs import KeyAction
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 _ACTIONS = {
     "list": KeyAction.LIST,

@@ -9,13 +9,15 @@ Source: Prometheus, "Exposition formats", text format 0.0.4.
 import re
 from collections import defaultdict
 from functools import cache, lru_cache
-from typing import TYPE_CHECKING
+
+lazy from prometheus_client import (
+    REGISTRY,
+    generate_latest,
+)
 
 from swimnomad.live.http.calls import Call, HttpAnswer
 from swimnomad.nomad.telemetry.metrics import NAMES_MAX, Labels, Metrics
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 EXPOSITION = "text/plain; version=0.0.4; charset=utf-8"
 _SPECIAL_VALUES = {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}
@@ -27,8 +29,6 @@ async def metrics(agent: Agent, call: Call) -> object:
         return agent.meter.describe()
     text = exposition(agent.meter.metrics, agent.meter.wall_time()).encode()
     if agent.has_process:
-        from prometheus_client import REGISTRY, generate_latest  # slow to import
-
         text += generate_latest(REGISTRY)
     return HttpAnswer(200, text, EXPOSITION)
 

@@ -4,8 +4,6 @@ Source: nomad v1.0.4, command/agent/agent_endpoint.go, status_endpoint.go, regio
 stats_endpoint.go.
 """
 
-from typing import TYPE_CHECKING
-
 from swimnomad.errors import OperationError
 from swimnomad.live.http.calls import TEXT, Call, HttpAnswer, parse_bool
 from swimnomad.live.http.declared import make_request
@@ -15,9 +13,7 @@ from swimnomad.nomad.api.answers import Joined, RoleHealth
 from swimnomad.nomad.api.fields import to_json
 from swimnomad.nomad.api.operations import Right
 from swimnomad.nomad.interfaces.failures import RequestFailed
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 
 async def describe_self(agent: Agent, call: Call) -> object:

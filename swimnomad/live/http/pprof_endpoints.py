@@ -4,7 +4,6 @@ Source: nomad v1.0.4, command/agent/agent_endpoint.go, agentPprof; Go's net/http
 """
 
 import re
-from typing import TYPE_CHECKING
 
 from swimnomad.errors import OperationError
 from swimnomad.live.http.calls import TEXT, Call, HttpAnswer, failure_answer
@@ -12,9 +11,7 @@ from swimnomad.live.http.state_endpoints import request_to_one
 from swimnomad.nomad.api.agents import AgentProfile, Profile
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.requests.profiles import GO_TRACE, LOOKUPS
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 _KINDS = {"cmdline": "cmdline", "profile": "cpu", "trace": "trace"}
 """Request types for the special profiles, which are not looked up by name."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING
 
 from swimnomad.live.http import (
     extensions,
@@ -21,16 +20,13 @@ from swimnomad.live.http.unsupported import unsupported_endpoints
 from swimnomad.nomad.api.jobs import JobGetJobVersions
 from swimnomad.nomad.api.operations import OPERATIONS, Operation, Right
 from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX
-
-if TYPE_CHECKING:
-    from swimnomad.live.http.calls import Call
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.live.http.calls import Call
+lazy from swimnomad.live.http.openapi import describe_api  # few ask for it, and it takes memory
+lazy from swimnomad.nomad.agent import Agent
 
 
 async def _openapi(agent: Agent, call: Call) -> object:
     """Return the OpenAPI description of this API."""
-    from swimnomad.live.http.openapi import describe_api  # few ask for it, and it takes memory
-
     return describe_api(ENDPOINTS)
 
 

@@ -10,21 +10,17 @@ import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 from hypercorn.config import Config
 from hypercorn.trio.worker_context import WorkerContext
+lazy from starlette.types import ASGIApp
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.http.handshake import TlsHandshake
 from swimnomad.live.http.hypercorn_workarounds import HypercornConnection
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp
-
-    from swimnomad.live.tls.contexts import TlsServer
+lazy from swimnomad.live.tls.contexts import TlsServer
 
 logger = logging.getLogger("swimnomad.http")
 

@@ -5,7 +5,7 @@ Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -50,9 +50,7 @@ from swimnomad.nomad.api.operators import (
     SchedulerConfig,
 )
 from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature, token_expired
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.agent import Agent
 
 
 def request_to_one[Asked: Request[Any]](

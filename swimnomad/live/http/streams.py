@@ -8,7 +8,6 @@ Source: nomad v1.0.4, command/agent/event_endpoint.go; agent_endpoint.go, AgentM
 
 from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing
-from typing import TYPE_CHECKING
 
 from swimnomad.live.http.calls import (
     JSON,
@@ -27,10 +26,8 @@ from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.events import EventStream
 from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature
 from swimnomad.nomad.requests.monitor import known_level
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.agent import Agent
-    from swimnomad.nomad.interfaces.remote import Pieces
+lazy from swimnomad.nomad.agent import Agent
+lazy from swimnomad.nomad.interfaces.remote import Pieces
 
 HEARTBEAT = 1.0
 """Seconds without an event after which an empty line is sent as a heartbeat."""

@@ -8,14 +8,12 @@ Source: nomad v1.11.3, command/agent/http.go, registerHandlers; the request type
 
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from swimnomad.live.http.endpoint import ANY, WRITE, HttpEndpoint
 from swimnomad.nomad.interfaces.failures import UnsupportedFeature
-
-if TYPE_CHECKING:
-    from swimnomad.live.http.calls import Call
-    from swimnomad.nomad.agent import Agent
+lazy from swimnomad.live.http.calls import Call
+lazy from swimnomad.nomad.agent import Agent
 
 PATHS: Final[Mapping[str, tuple[str, ...]]] = {
     "custom namespaces": ("namespace", "namespace/{name}"),

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.rpc.failures import BadArguments, RpcFailed, unknown_method
@@ -15,14 +15,11 @@ from swimnomad.nomad.api.events import EventStream, Streamed
 from swimnomad.nomad.api.operations import OPERATIONS, Operation, Request, Targeted
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
-
-if TYPE_CHECKING:
-    from swimnomad.base.names import Address
-    from swimnomad.live.rpc.service import Peer, StreamingHandler, StreamWriter, TransferHandler
-    from swimnomad.nomad.api.fields import Codec
-    from swimnomad.nomad.interfaces.node_links import NodeLink
-    from swimnomad.nomad.interfaces.remote import Pieces
-
+lazy from swimnomad.base.names import Address
+lazy from swimnomad.live.rpc.service import Peer, StreamingHandler, StreamWriter, TransferHandler
+lazy from swimnomad.nomad.api.fields import Codec
+lazy from swimnomad.nomad.interfaces.node_links import NodeLink
+lazy from swimnomad.nomad.interfaces.remote import Pieces
 
 METHODS: Final[Mapping[str, Operation]] = {
     each.name: each for each in OPERATIONS.values() if not each.is_stream

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import trio
+lazy import psutil  # Slow to import, and not needed on Linux.
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, error_text
@@ -40,8 +41,6 @@ def mark_of(pid: int) -> ProcessMark | None:
 
 
 def _portable_mark(pid: int) -> ProcessMark | None:
-    import psutil  # Slow to import, and not needed on Linux.
-
     try:
         process = psutil.Process(pid)
         if process.status() == psutil.STATUS_ZOMBIE:

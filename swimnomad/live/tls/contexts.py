@@ -12,7 +12,7 @@ reading any data, because Python does not expose OpenSSL's verify callback.
 import ssl
 import warnings
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
@@ -22,9 +22,7 @@ from swimnomad.live.tls.names import may_call, names_of, role_name
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import TlsConfig
 from swimnomad.nomad.config.ciphers import CIPHER_SUITES, split_suites
-
-if TYPE_CHECKING:
-    from swimnomad.live.tls.files import OwnCertificate, TlsFiles
+lazy from swimnomad.live.tls.files import OwnCertificate, read_files
 
 _VERSIONS = {
     "tls10": ssl.TLSVersion.TLSv1,
@@ -147,7 +145,7 @@ class AgentTls:
         """
         tls = config.tls
         tls.validate()
-        files = _read(tls) if tls.http or tls.rpc else None
+        files = read_files(tls) if tls.http or tls.rpc else None
         tls = msgspec.structs.replace(tls, checksum=files.checksum if files else "")
         if tls == self._config:
             return False
@@ -164,13 +162,6 @@ class AgentTls:
         self.own = files.own if files else ()
         self.on_change()
         return True
-
-
-def _read(tls: TlsConfig) -> TlsFiles:
-    # Imported here, so that agents without TLS start without loading all of X.509.
-    from swimnomad.live.tls.files import read_files
-
-    return read_files(tls)
 
 
 def _server_context(tls: TlsConfig, authorities: str, verify: bool) -> ssl.SSLContext:

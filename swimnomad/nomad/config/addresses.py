@@ -9,14 +9,14 @@ Source: Nomad v1.0.4, command/agent/config.go, normalizeAddrs.
 import ipaddress
 import re
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from swimnomad.base.names import PORT_MAX, Address
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
-
-if TYPE_CHECKING:  # imported lazily: most agents never evaluate a template
-    from swimnomad.nomad.config.sockaddr.host import HostAddresses
+lazy from swimnomad.nomad.config.interfaces import read_interfaces
+lazy from swimnomad.nomad.config.sockaddr.evaluate import evaluate
+lazy from swimnomad.nomad.config.sockaddr.host import HostAddresses
+lazy from swimnomad.nomad.config.sockaddr.syntax import TemplateError
 
 ReadInterfaces = Callable[[], "HostAddresses"]
 """A function that returns the host's current network interfaces."""
@@ -128,9 +128,6 @@ def settle_address(text: str, key: str, read_interfaces: ReadInterfaces) -> str:
 
 def _evaluated(text: str, key: str, host: HostAddresses) -> str:
     """Evaluate a template to at most one address, bracketing IPv6 if a port follows."""
-    from swimnomad.nomad.config.sockaddr.evaluate import evaluate
-    from swimnomad.nomad.config.sockaddr.syntax import TemplateError
-
     after = _PORT_AFTER.fullmatch(text)
     template, port = (after["template"], after["port"]) if after else (text, "")
     try:
@@ -158,13 +155,9 @@ def first_private_address() -> str:
 
     Addresses on the default route's interface are preferred. Returns "" if there is none.
     """
-    from swimnomad.nomad.config.sockaddr.evaluate import evaluate
-
     return evaluate("{{ GetPrivateIP }}", this_host())
 
 
 def this_host() -> HostAddresses:
     """Return the network interfaces of the local host."""
-    from swimnomad.nomad.config.interfaces import read_interfaces
-
     return read_interfaces()

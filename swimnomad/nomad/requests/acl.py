@@ -10,7 +10,7 @@ ACLToken.Canonicalize and ACLToken.Validate.
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -28,14 +28,12 @@ from swimnomad.nomad.state import commands
 from swimnomad.nomad.state.limits import policy_problems, token_problems
 from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
 from swimnomad.nomad.state.tables import Table
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.config.agent import AgentConfig
-    from swimnomad.nomad.config.blocks import AclConfig
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.routing.access import Access
-    from swimnomad.nomad.routing.forwarding import Forwarding
-    from swimnomad.nomad.routing.replicated import Look, Replicated
+lazy from swimnomad.nomad.config.agent import AgentConfig
+lazy from swimnomad.nomad.config.blocks import AclConfig
+lazy from swimnomad.nomad.process.services import Services
+lazy from swimnomad.nomad.routing.access import Access
+lazy from swimnomad.nomad.routing.forwarding import Forwarding
+lazy from swimnomad.nomad.routing.replicated import Look, Replicated
 
 
 class ACLRequests:

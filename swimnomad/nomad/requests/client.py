@@ -5,7 +5,7 @@ Source: nomad v1.0.4, client/agent_endpoint.go.
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.agents import (
@@ -24,12 +24,10 @@ from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.process.host_stats import HostMeter
 from swimnomad.nomad.requests.monitor import OpenMonitors, own_log
 from swimnomad.nomad.requests.profiles import take_profile
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.config.agent import AgentConfig
-    from swimnomad.nomad.interfaces.node_links import NodeLink
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.routing.access import Access
+lazy from swimnomad.nomad.config.agent import AgentConfig
+lazy from swimnomad.nomad.interfaces.node_links import NodeLink
+lazy from swimnomad.nomad.process.services import Services
+lazy from swimnomad.nomad.routing.access import Access
 
 
 class ClientRequests:

@@ -3,7 +3,7 @@
 Source: nomad v1.11.3, nomad/node_pool_endpoint.go; nomad/structs/node_pool.go.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -21,14 +21,12 @@ from swimnomad.nomad.api.nodes import ALL_POOL, DEFAULT_POOL, NodeList, NodesFou
 from swimnomad.nomad.api.operations import Right
 from swimnomad.nomad.interfaces.failures import coded, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.jobs.reads import JobReads
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.requests.nodes import NodeRequests
-    from swimnomad.nomad.routing.access import Access
-    from swimnomad.nomad.routing.forwarding import Forwarding
-    from swimnomad.nomad.routing.replicated import Replicated
+lazy from swimnomad.nomad.jobs.reads import JobReads
+lazy from swimnomad.nomad.process.services import Services
+lazy from swimnomad.nomad.requests.nodes import NodeRequests
+lazy from swimnomad.nomad.routing.access import Access
+lazy from swimnomad.nomad.routing.forwarding import Forwarding
+lazy from swimnomad.nomad.routing.replicated import Replicated
 
 POOLS: Final = {
     ALL_POOL: NodePool(name=ALL_POOL, description="Node pool with all nodes in the cluster."),

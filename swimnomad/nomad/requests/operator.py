@@ -5,7 +5,6 @@ Source: nomad v1.0.4, nomad/operator_endpoint.go.
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING
 
 from swimnomad.nomad.api import operators as api
 from swimnomad.nomad.api.operations import Done
@@ -16,12 +15,10 @@ from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
 from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
 from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig, Written
 from swimnomad.nomad.state.tables import Table
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.gossip.core import NomadCore
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.routing.forwarding import Forwarding
-    from swimnomad.nomad.routing.replicated import Replicated
+lazy from swimnomad.nomad.gossip.core import NomadCore
+lazy from swimnomad.nomad.process.services import Services
+lazy from swimnomad.nomad.routing.forwarding import Forwarding
+lazy from swimnomad.nomad.routing.replicated import Replicated
 
 OLD_RAFT = "all servers must have raft_protocol set to 3 or higher to use this endpoint"
 

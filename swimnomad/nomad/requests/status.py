@@ -3,7 +3,7 @@
 Source: Nomad v1.0.4, nomad/status_endpoint.go, nomad/regions_endpoint.go.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -15,14 +15,11 @@ from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.raft_api import raft_stats_of, voters_of
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.config.agent import AgentConfig
-    from swimnomad.nomad.gossip.core import NomadCore
-    from swimnomad.nomad.routing.access import Access
-    from swimnomad.nomad.routing.forwarding import Forwarding
-    from swimnomad.nomad.routing.replicated import Replicated
-
+lazy from swimnomad.nomad.config.agent import AgentConfig
+lazy from swimnomad.nomad.gossip.core import NomadCore
+lazy from swimnomad.nomad.routing.access import Access
+lazy from swimnomad.nomad.routing.forwarding import Forwarding
+lazy from swimnomad.nomad.routing.replicated import Replicated
 
 VERSION = api.Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1})
 

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Protocol
 
+lazy import re2
+
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire.serf_bodies import NodeFilter
 from swimnomad.protocol.wire.serf_messages import decode_filter_untrusted
@@ -70,8 +72,6 @@ def _passes_one(data: bytes | None, name: str, tags: Mapping[str, str]) -> bool:
 @lru_cache(maxsize=64)
 def compile_expression(expression: str, most: int = EXPRESSION_BYTES_MAX) -> Pattern | str:
     """Return the compiled pattern, or an error message if it is invalid or longer than `most`."""
-    import re2  # Imported lazily, because most nodes never see a tag filter.
-
     if len(expression) > most:
         return f"an expression has at most {most} characters"
     options = re2.Options()

@@ -9,12 +9,11 @@ Source: memberlist v0.5.1, security.go, encryptPayload, decryptPayload.
 
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import TYPE_CHECKING
+
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from swimnomad.errors import MalformedMessage
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 NONCE_BYTES = 12
 TAG_BYTES = 16
@@ -26,16 +25,7 @@ _BLOCK_BYTES = 16
 
 @lru_cache(maxsize=32)
 def _cipher(key: bytes) -> AESGCM:
-    # Imported lazily: the library is slow to load, and most nodes have no keys.
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     return AESGCM(key)
-
-
-def _invalid_tag() -> type[Exception]:
-    from cryptography.exceptions import InvalidTag
-
-    return InvalidTag
 
 
 def padding_bytes(length: int) -> int:
@@ -74,7 +64,7 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
     for key in keys:
         try:
             plaintext = _cipher(key).decrypt(nonce, sealed, aad)
-        except _invalid_tag():
+        except InvalidTag:
             continue
         return plaintext if version else _unpad_untrusted(plaintext)
     raise MalformedMessage("No installed keys could decrypt the message", "wrong-key")

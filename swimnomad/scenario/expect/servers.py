@@ -34,6 +34,11 @@ from swimnomad.scenario.steps.base.check_context import (
 from swimnomad.scenario.steps.base.step_context import leading
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
+lazy from swimnomad.scenario.expect.linearizability import (
+    HistoryStatus,
+    judge_registers,
+    take_census,
+)
 lazy from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 
 LOOK_INTERVAL = 0.1
@@ -265,8 +270,6 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
     EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
     def judge(self) -> Judgement:
-        from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers
-
         accesses = self.scene.facts.history.registers
         judgement = judge_registers(accesses)
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
@@ -297,8 +300,6 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
 
     def judge(self) -> Judgement:
         """Compare the acknowledged writes with the leader's list of tokens."""
-        from swimnomad.scenario.expect.linearizability import take_census
-
         answer = self._answer
         # The list need not have a write that was acknowledged after it was requested.
         writes = [

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import astuple
-from typing import TYPE_CHECKING, ClassVar, Literal, Self
+from typing import ClassVar, Literal, Self
 
 from msgspec.structs import replace
 
@@ -21,9 +21,7 @@ from swimnomad.scenario.steps.base.check_context import Judgement, TargetNodes, 
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.broadcast import Broadcasting
-
-if TYPE_CHECKING:
-    from swimnomad.products.ring import Request
+lazy from swimnomad.products.ring import Request
 
 
 class DeliveredCheck(CheckKind, tag="delivered"):

@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
 from typing import NamedTuple
+lazy import resource
 
 import psutil
 
@@ -185,8 +186,6 @@ def free_bytes() -> float:
     held = psutil.Process().memory_info()
     limits: list[float] = [psutil.virtual_memory().available, _process_limit - held.rss]
     if sys.platform == "linux":
-        import resource
-
         address_space, _ = resource.getrlimit(resource.RLIMIT_AS)
         if address_space != resource.RLIM_INFINITY:
             limits.append(address_space - held.vms)

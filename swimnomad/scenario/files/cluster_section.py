@@ -5,7 +5,6 @@ import os
 import re
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 import yaml
@@ -20,10 +19,8 @@ from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.validate_names import duplicate_problems, keyed_names
+lazy from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 lazy from swimnomad.scenario.files.outside import outside, unquoted_outside
-
-if TYPE_CHECKING:
-    from swimnomad.products.configuration.settings import ProductConfig
 
 
 def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
@@ -103,8 +100,6 @@ def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:
 
 
 def _read_named(name: str, folder: Path | None, reader: Reader) -> ProductConfig:
-    from swimnomad.products.configuration.settings import read_configuration
-
     if folder is None:
         text = f"cannot load {name!r}, because the scenario is not in a file"
         raise UsageError(f"{text}; use product and overrides")

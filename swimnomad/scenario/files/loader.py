@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import msgspec
 import yaml
@@ -45,10 +45,12 @@ from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.model_limits import MEMBERS_MAX
+lazy from swimnomad.scenario.files.assumed_servers import with_assumed_servers
+lazy from swimnomad.scenario.files.datacenters import with_tested_pool
+lazy from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.files.network_file import read_named
 lazy from swimnomad.scenario.files.outside import outside
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.files.program_file import find_program, with_files
 
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
@@ -223,8 +225,6 @@ def load_nodes(
     if like is not None:
         scenario = like.adapted(scenario)
     if program:
-        from swimnomad.scenario.files.program_file import find_program
-
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)
         scenario = msgspec.structs.replace(scenario, cluster=cluster)
@@ -241,8 +241,6 @@ def load_nodes(
             scenario = with_fault_targets(with_role_names(scenario))
             is_open = found is None and like is None and "cluster.raft" not in reader.lines
             if is_open and scenario.cluster.product:
-                from swimnomad.scenario.files.assumed_servers import with_assumed_servers
-
                 scenario = with_assumed_servers(scenario, on)
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
@@ -295,8 +293,6 @@ class _Parser:
         cluster = scenario.cluster
         if not (cluster.has_wan_pool and cluster.can_be_listed):
             return scenario
-        from swimnomad.scenario.files.datacenters import with_tested_pool
-
         has_profile = "profile" in self._reader.pairs(found["cluster"], "cluster")
         return scenario if has_profile else with_tested_pool(scenario)
 
@@ -322,8 +318,6 @@ class _Parser:
             cluster = self.cluster = read_cluster(self._reader, node)
             if not (cluster.program or cluster.programs):
                 return cluster
-            from swimnomad.scenario.files.program_file import with_files
-
             return with_files(cluster, self._reader)
         if key == "network":
             return self._network(found)
@@ -361,8 +355,6 @@ class _Parser:
             return network
 
         def read(name: str) -> NetworkSpec:
-            from swimnomad.scenario.files.network_file import read_named
-
             return read_named(name, self._folder, self._reader)
 
         named: NetworkSpec = self._reader.quantity(node, "network", read)

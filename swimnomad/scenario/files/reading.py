@@ -49,9 +49,7 @@ from swimnomad.scenario.spec.units import (
 )
 lazy from swimnomad.base.redaction import redact
 lazy from swimnomad.protocol.gossip_keys import decode_key
-
-if typing.TYPE_CHECKING:
-    from swimnomad.scenario.files.traces import Traces
+lazy from swimnomad.scenario.files.traces import Traces
 
 _Node = yaml.Node
 LATENCIES: dict[str, tuple[str, str]] = {
@@ -106,8 +104,6 @@ class Reader:
     @cached_property
     def traces(self) -> Traces:
         """The traces of latencies that the file has named so far."""
-        from swimnomad.scenario.files.traces import Traces
-
         return Traces(self.folder)
 
     def fail(self, node: _Node, key: str, text: str) -> NoReturn:

@@ -13,7 +13,6 @@ step can refer to nodes and IDs that an earlier step introduced.
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -66,9 +65,9 @@ from swimnomad.scenario.steps.loops import (
     earliest_start,
     minimum_length,
 )
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
+lazy from swimnomad.scenario.files.model_vocabulary import model_problems
+lazy from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
+lazy from swimnomad.scenario.spec.validate_groups import group_problems
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -90,8 +89,6 @@ def problems(scenario: Scenario, on: str) -> Problems:
         yield from _local(wrong_size)
         return  # The other rules list all nodes.
     if on == "model":
-        from swimnomad.scenario.files.model_vocabulary import model_problems
-
         yield from model_problems(scenario)
     yield from memory_problems(scenario, on)
     yield from Validator(scenario, on).all()
@@ -118,8 +115,6 @@ class Validator(StepSurvey):
 
     @cached_property
     def _raft_clusters(self) -> RaftClusterRules:
-        from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
-
         return RaftClusterRules(self)
 
     def _add_programs(self, scenario: Scenario) -> None:
@@ -136,8 +131,6 @@ class Validator(StepSurvey):
         if self.on != ATTACHED:  # A running cluster is valid as it is.
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
             if scenario.cluster.groups:
-                from swimnomad.scenario.spec.validate_groups import group_problems
-
                 yield from _local(group_problems(scenario.cluster, self.on))
             yield from _local(program_problems(scenario.cluster, self.on))
             yield from pool_problems(scenario.cluster, self._programs, self.on)

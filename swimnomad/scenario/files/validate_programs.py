@@ -17,6 +17,7 @@ from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
 from swimnomad.sim.tcp_packets import TCP_TYPES
+lazy from swimnomad.sim.app.program.command import parse_command
 
 _ONLY_PRODUCTS = ("binary", "args")
 _ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test", "stdin", "restart-after")
@@ -63,8 +64,6 @@ def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> P
         what = "members.command" if program.members.command else "leader"
         yield Problem(key, f"`{what}` is not supported on {on}; use --on hosts")
     elif all(program.command) and "\0" not in "".join((*program.command, program.directory)):
-        from swimnomad.sim.app.program.command import parse_command
-
         try:
             program.check_directory()
             words = [program.find(program.command[0]), *program.command[1:]]

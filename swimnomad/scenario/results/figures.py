@@ -11,6 +11,7 @@ from swimnomad.scenario.results.queues import deepest_queue, queue_growth, queue
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.scenario.results.updates import with_ring, with_updates
 
 
 def figures_of(
@@ -75,8 +76,6 @@ def figures_of(
         leaves_taken_for_crashes=facts.leaves.fraction_mistaken,
     )
     if facts.updates.streams or facts.ring.settings:
-        from swimnomad.scenario.results.updates import with_ring, with_updates
-
         result = with_ring(with_updates(result, facts), facts, now)
     return with_availability(result.with_checks(*checks), scenario, facts, now)
 

@@ -1,7 +1,6 @@
 """What a result says about skipped idle time, and when to suggest skipping it."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -16,9 +15,8 @@ from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import ResumeStep
-
-if TYPE_CHECKING:
-    from swimnomad.sim.idle import IdleSkipper
+lazy from swimnomad.sim.idle import MISSED_MAX, IdleSkipper, link_obstacle
+lazy from swimnomad.sim.loss_risk import LossRisk
 
 LONG_NODE_SECONDS = 200_000.0
 """Nodes times simulated seconds from which runs take about ten CPU seconds."""
@@ -43,8 +41,6 @@ def skipped_sentences(result: Result) -> Iterator[str]:
     """Yield the summary's sentence on skipped time, if skipping was requested."""
     if (skipped := result.skipped) is None:
         return
-    from swimnomad.sim.idle import MISSED_MAX
-
     risk = ""
     if skipped.expected_in_run:
         expected = f"{float(f'{skipped.expected_in_run:.2g}'):,.12g}"
@@ -90,9 +86,6 @@ def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
     nodes = sum(cluster.sizes.values())
     if scenario.skip_idle or runs * seconds * nodes < LONG_NODE_SECONDS:
         return ""
-    from swimnomad.sim.idle import MISSED_MAX, link_obstacle
-    from swimnomad.sim.loss_risk import LossRisk
-
     swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
     links = [default_link(network), *(link for _, link in links_of(network, cluster.all_places))]
     is_faulty = any(

@@ -29,6 +29,8 @@ from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.scenario.steps.base.keywords import word_of
+lazy from swimnomad.scenario.results import clients_down, costs, updates
+lazy from swimnomad.scenario.results.costs import cost_facts
 
 HEADLINE_CLAUSES = 2
 INEFFECTIVE_SHOWN_MAX = 3
@@ -79,8 +81,6 @@ def summarize(run: ObservedRun) -> Result:
     headline = _sentence(headline_texts, run)
     facts = {}
     if run.result.fault_costs:
-        from swimnomad.scenario.results.costs import cost_facts
-
         facts = cost_facts(run.result.fault_costs)
     cost_lines = [f"{label}: {text}." for label, text in facts.items()]
     summary = (headline, *cost_lines, *(_sentence(texts, run) for texts in by_label.values()))
@@ -95,16 +95,10 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
     if not run.facts.lists.has_membership:
         return (application.tests, application.traffic)
     if run.result.fault_costs:
-        from swimnomad.scenario.results import costs
-
         return costs.WRITERS
     if run.facts.updates.streams or run.facts.ring.settings:
-        from swimnomad.scenario.results import updates
-
         return (updates.deliveries, updates.ring, *WRITERS)
     if run.facts.clients.lives:
-        from swimnomad.scenario.results import clients_down
-
         return (clients_down.heartbeats, *WRITERS)
     return WRITERS
 

@@ -4,9 +4,10 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
+lazy from rich.console import Console
+lazy from rich.text import Text
 
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
@@ -17,9 +18,6 @@ from swimnomad.scenario.results.check_text import CHECK_STATUS, INDENT, RUN_STAT
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds
-
-if TYPE_CHECKING:
-    from rich.console import Console
 
 WIDTH = 80
 FLAP_ROWS_MAX = 10
@@ -33,10 +31,6 @@ def print_report(result: Result, console: Console | None = None, *, verbose: boo
 
     `verbose` adds the main counts, detection percentiles, traffic totals and the journal's hash.
     """
-    # Importing rich takes longer than everything else that a small command does.
-    from rich.console import Console
-    from rich.text import Text
-
     console = console or Console()
     lines = report_lines(result, min(console.width, WIDTH), verbose=verbose)
     headline_end = lines.index("") if result.headline else 0

@@ -15,6 +15,7 @@ from swimnomad.scenario.spec.wiring import given_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 from swimnomad.scenario.steps.base.step_context import StepContext
+lazy from swimnomad.scenario.running.stalls import StallSource
 
 INTERVAL = 0.5
 """Seconds between two evaluations."""
@@ -42,8 +43,6 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
     run.stream.emit(ClusterReady(backend.now, origin))
     await run.lasting.install_network(network)
     for number in range(len(network.stalls)):
-        from swimnomad.scenario.running.stalls import StallSource
-
         StallSource(network, number, run.lasting, seed).plan()
 
 

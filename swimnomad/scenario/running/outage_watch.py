@@ -1,7 +1,5 @@
 """Samples the voters' states after each fault, while there is no leader and while clients write."""
 
-from typing import TYPE_CHECKING
-
 from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import Workload
@@ -12,9 +10,7 @@ from swimnomad.scenario.spec.capabilities import runs_raft
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
 from swimnomad.scenario.steps.base.step_context import StepContext
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.running.voter_states import VoterStates
+lazy from swimnomad.scenario.running.voter_states import VoterStates
 
 INTERVAL = 0.5
 """Seconds between two samples after a change."""
@@ -126,8 +122,6 @@ class OutageWatch:
         self._run.stream.emit(CausesSampled(now, elections, writes))
 
     async def _states(self, servers: list[str]) -> VoterStates:
-        from swimnomad.scenario.running.voter_states import VoterStates
-
         running = [name for name in servers if self._facts.nodes.lives[name] == "running"]
         views = await ability(self._backend, RaftAccess).raft_views(running)
         return VoterStates(self._run, servers, views)

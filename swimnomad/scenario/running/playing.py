@@ -15,6 +15,7 @@ from swimnomad.scenario.running.settling import Settling
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend
+lazy from swimnomad.sim.app.turns import AWAIT_SECONDS
 
 
 class Player:
@@ -133,8 +134,6 @@ async def wait_for_crashed_tasks(run: Run[Backend]) -> None:
     apps, backend = run.facts.apps, run.backend
     if not apps.is_simulated:
         return
-    from swimnomad.sim.app.turns import AWAIT_SECONDS
-
     waiting, limit = dict(apps.crashed_tasks), backend.now + AWAIT_SECONDS
     while not apps.errors and waiting.items() & apps.crashed_tasks.items():
         if backend.now > limit:  # Its node is paused, or has a slow clock.

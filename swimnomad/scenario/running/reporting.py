@@ -15,6 +15,7 @@ from swimnomad.scenario.results.skipping import skipped_sentences, skipped_time
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import Backend
+lazy from swimnomad.scenario.results.outside import with_outside
 
 
 def result_so_far(run: Run[Backend]) -> Result:
@@ -94,7 +95,5 @@ def _with_summary(
     )
     result = with_notes(summarize(observed), *skipped_sentences(result), *run.notes())
     if run.scenario.has_outside and (report := run.backend.outside()):
-        from swimnomad.scenario.results.outside import with_outside
-
         result = with_outside(result, report)
     return encodable(result)

@@ -40,6 +40,8 @@ from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
+lazy from swimnomad.scenario.running.rollout_driver import RolloutDriver
+lazy from swimnomad.scenario.running.supervisor import plan_restart
 
 ELECTION_TIME, ELECTION_POLL = 5.0, 0.5
 """Seconds for which a step on real agents waits for a leader, and between two requests."""
@@ -70,8 +72,6 @@ class Run[B: Backend]:
         outages = OutageWatch(context)
         self.loop = RunLoop(backend, context.agenda, self.checker, outages, self.log)
         if scenario.cluster.runs_commands or scenario.cluster.programs:
-            from swimnomad.scenario.running.supervisor import plan_restart
-
             stream.listen(ProgramExited, partial(plan_restart, context, self.loop.restarts))
         self._recurring = RecurringFaults(context, self.log, self._execute)
         self.actions: list[Action] = []
@@ -214,8 +214,6 @@ class Run[B: Backend]:
         if isinstance(args, RollingStep):
             await run_batches(self, step, args, names, label, place)
         elif isinstance(args, RolloutStep):
-            from swimnomad.scenario.running.rollout_driver import RolloutDriver
-
             await RolloutDriver(self, context, args, label, place).roll_out(names)
         return names
 

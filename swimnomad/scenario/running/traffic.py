@@ -15,6 +15,7 @@ from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend, PoolTraffic, Usage, ability, run_to_end
+lazy from swimnomad.sim.cpu_limit import estimated_cpu, is_mostly_udp
 
 UPDATES_TIME_MIN = 5.0
 """The seconds for which updates must be sent for the traffic to be measured in that time."""
@@ -96,8 +97,6 @@ class TrafficMeter:
         cluster, is_simulated = self._cluster, capabilities(self._backend.name).is_simulated
         if not (is_simulated and cluster.definition.has_cpu_estimate):
             return None
-        from swimnomad.sim.cpu_limit import estimated_cpu, is_mostly_udp
-
         swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
         cpu = estimated_cpu(messages, swim)
         # The estimate assumes that every message is read at once, which a throttled node cannot do.

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache
 from itertools import cycle
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -31,9 +31,7 @@ from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.protocol.gossip_keys import decode_key
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.spec.groups import Assignment, Wanted
+lazy from swimnomad.scenario.spec.groups import Assignment, Wanted, assign
 
 DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
@@ -501,8 +499,6 @@ def _servers(
 
 @lru_cache(maxsize=2)
 def _assignment(sizes: tuple[tuple[str, Nodes], ...], wanted: Wanted) -> Assignment:
-    from swimnomad.scenario.spec.groups import assign
-
     return assign(_node_regions(sizes), wanted)
 
 

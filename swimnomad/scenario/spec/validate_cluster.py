@@ -33,6 +33,7 @@ from swimnomad.scenario.spec.validate_names import initial_name_problems
 from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 lazy from swimnomad.base.cpu_quotas import SHARE_MIN
+lazy from swimnomad.scenario.spec.validate_payloads import payload_problems
 
 _POSITIVE = ("graceful_timeout", "heartbeat_period", "heartbeat_timeout")
 
@@ -75,8 +76,6 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     yield from _product(cluster, on)
     yield from _version(cluster)
     if cluster.payload_keys:
-        from swimnomad.scenario.spec.validate_payloads import payload_problems
-
         yield from payload_problems(cluster, on)
     yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)

@@ -25,6 +25,7 @@ from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import Requirement
 from swimnomad.scenario.steps.base.survey import Survey
+lazy from swimnomad.scenario.steps.raft_clusters import check_relabel
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
@@ -264,8 +265,6 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         ):
             raise UsageError(f"address-of: {other} must be another node, and stopped")
         if run.cluster.raft and self.label is not None and self.keeps_log:
-            from swimnomad.scenario.steps.raft_clusters import check_relabel
-
             check_relabel(run, name, self.label)
         if run.facts.nodes.processes[name] not in self.LIVES:
             run.set_life(name, "killed", place)

@@ -18,6 +18,7 @@ from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
+lazy from swimnomad.scenario.spec.validate_payloads import size_problem
 
 
 @runtime_checkable
@@ -69,8 +70,6 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
         return self.lasting or (self.updates / self.rate if self.rate else 0.0)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        from swimnomad.scenario.spec.validate_payloads import size_problem
-
         if self.rate is not None and not self.rate:
             yield Problem(f"{key}.rate", "must be greater than 0")
         elif self.rate and (self.count is None) == (not self.lasting):

@@ -24,6 +24,9 @@ from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, wait_until_stopped
+lazy from swimnomad.scenario.steps.raft_clusters import check_join
+lazy from swimnomad.scenario.steps.steady_replacement import replace_steadily
+lazy from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 """Seconds that `replace` waits at most for a new node to join, and between two checks."""
@@ -48,8 +51,6 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         # With a random pick, the scenario does not ask for a separate cluster.
         is_named = self.to and not any(map(is_random, self.to))
         if is_named and runs_raft(run.cluster, run.backend.name):
-            from swimnomad.scenario.steps.raft_clusters import check_join
-
             check_join(run, (*names, *seeds))
         statuses = (facts.lists.tables.status(name, seed) for name in names for seed in seeds)
         if facts.lists.converged_since is not None and all(seen == "alive" for seen in statuses):
@@ -107,8 +108,6 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     by: Target = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        from swimnomad.scenario.steps.wan_pool import force_leave_refusal
-
         near = run.facts.nodes.running if self.by else run.facts.nodes.running_with(name)
         others = [one for one in near if one != name]
         able = [one for one in others if not force_leave_refusal(run, one, name)]
@@ -305,8 +304,6 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         return names
 
     def _schedule(self, run: StepContext, names: Sequence[str], rate: float, place: str) -> None:
-        from swimnomad.scenario.steps.steady_replacement import replace_steadily
-
         # Without the step's ID, so that `of ID` keeps all `names`.
         once, inner = replace(self, rate=None, lasting=None), run.for_step(run.step)
         times = [run.backend.now + turn / rate for turn in range(self.rounds)]

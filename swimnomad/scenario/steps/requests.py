@@ -23,6 +23,7 @@ from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
+lazy from swimnomad.scenario.steps.base.clients import Clients
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""
@@ -200,8 +201,6 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule all requests. Each one's kind and server are picked when it is due."""
-        from swimnomad.scenario.steps.base.clients import Clients
-
         title, backend = f"{place} (write)", run.backend
         rng = random.Random(run.rng.getrandbits(64))
         clients = Clients(self.clients, place, backend, run.stream, rng, self.source)

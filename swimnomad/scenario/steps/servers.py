@@ -15,6 +15,7 @@ from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import ResumeStep
+lazy from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 RaftEvent = Literal["election", "leader", "peers"]
 RECOVERY_POLL = 0.5
@@ -179,8 +180,6 @@ async def _write_problem(run: StepContext) -> str:
 
 
 async def _repair_gossip(run: StepContext) -> None:
-    from swimnomad.scenario.steps.wan_pool import force_leave_refusal
-
     facts = run.facts
     for name in facts.nodes.running:
         with suppress(OperationError):

@@ -21,11 +21,15 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from operator import attrgetter
 from pathlib import Path
+lazy import fcntl
+
+lazy import numba
 
 from swimnomad.base.cache_directory import cache_directory
 from swimnomad.sim.model.loops import dispatch
 from swimnomad.sim.model.loops.structs import LOOPS
 from swimnomad.sim.model_limits import is_compiler_disabled
+lazy from swimnomad.sim.model.loops import entry
 
 Compiled = Callable[[int, float], bool]
 """`dispatch.advance`, with the address of the `Pool`."""
@@ -68,10 +72,6 @@ def _compile() -> Compiled | None:
 
 def _main_loop(files: Path | None) -> tuple[Compiled, bool]:
     """Return the main loop, and whether Numba had to compile it."""
-    import numba
-
-    from swimnomad.sim.model.loops import entry
-
     usual, numba.config.CACHE_DIR = numba.config.CACHE_DIR, str(files or "")
     try:
         loop = numba.njit(cache=files is not None)(entry.advance_at)
@@ -92,8 +92,6 @@ def _locked(archive: Path) -> Iterator[bool]:
             archive.parent.mkdir(parents=True, exist_ok=True)
             lock = stack.enter_context(archive.with_suffix(".lock").open("w"))
             if sys.platform != "win32":
-                import fcntl
-
                 fcntl.flock(lock, fcntl.LOCK_EX)
         yield lock is not None
 
@@ -132,8 +130,6 @@ def _pack(files: Path, archive: Path) -> None:
 
 def _digest() -> str:
     """Return a hash of the loops' source, their constants and the versions that compile them."""
-    import numba
-
     directory = Path(dispatch.__file__).parent
     digest = hashlib.sha256(f"{sys.version} {numba.__version__} {directory}".encode())
     for path in sorted(directory.glob("*.py")):

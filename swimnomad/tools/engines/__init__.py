@@ -6,12 +6,13 @@ Start with the `Engine` protocol in `engine.py`. `open_engine` selects an implem
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from swimnomad.tools.engines.engine import Engine, JobCrashed, WorkerDied, in_order
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.tools.engines.dask_connection import connected, scheduler_address
+lazy from swimnomad.tools.engines.dask_engine import DaskEngine
+lazy from swimnomad.tools.engines.dask_resources import check_resources, own_resources
+lazy from swimnomad.tools.engines.local import LocalEngine, SerialEngine
 
 __all__ = ["Engine", "JobCrashed", "WorkerDied", "core_count", "in_order", "open_engine"]
 
@@ -39,17 +40,11 @@ def open_engine(
         OperationError: If the Dask cluster is unreachable or has no workers.
     """
     if cluster is not None:
-        from swimnomad.tools.engines.dask_connection import connected, scheduler_address
-        from swimnomad.tools.engines.dask_engine import DaskEngine
-        from swimnomad.tools.engines.dask_resources import check_resources, own_resources
-
         address = scheduler_address(cluster)
         with connected(address, notify) as client:
             check_resources(client.run(own_resources, on, on_error="ignore"), scenarios, on, notify)
             yield DaskEngine(client, address, notify)
         return
-    from swimnomad.tools.engines.local import LocalEngine, SerialEngine
-
     count = core_count() if processes is None else processes
     if count == 1:
         yield SerialEngine()

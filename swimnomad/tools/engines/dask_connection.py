@@ -6,14 +6,13 @@ import socket
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from distributed import Client
 
 from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.tools.engines.dask_worker import program_code
-
-if TYPE_CHECKING:
-    from distributed import Client
 
 CONNECT_TIMEOUT = 5.0
 """Seconds to wait for the scheduler to respond."""

@@ -19,17 +19,16 @@ from contextlib import suppress
 from itertools import islice
 from operator import length_hint
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from dask.typing import Key
+lazy from distributed import Client, Future, KilledWorker
 
 from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Notify, no_workers
 from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
 from swimnomad.tools.engines.engine import JobFailure, WorkerDied
-
-if TYPE_CHECKING:
-    from dask.typing import Key
-    from distributed import Client, Future
 
 CHECK_INTERVAL = 2.0
 """Seconds between checks of the worker count."""
@@ -166,8 +165,6 @@ class _Run:
 
     def take(self, future: Future) -> Iterator[tuple[int, Any]]:
         """Yield the index and result of each job in a finished piece."""
-        from distributed import KilledWorker
-
         _, piece = self._pending[future.key]
         try:
             done: PieceDone = pickle.loads(future.result(timeout=WORKERS_TIMEOUT))

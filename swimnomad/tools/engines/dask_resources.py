@@ -1,7 +1,9 @@
 """Checks that the workers of a Dask cluster have the memory and the compiler for some runs."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from distributed import Worker
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
@@ -9,9 +11,6 @@ from swimnomad.scenario.files.capacity import free_bytes, limit_memory, memory_p
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import is_compiler_disabled
 from swimnomad.tools.engines.dask_connection import Notify
-
-if TYPE_CHECKING:
-    from distributed import Worker
 
 
 class Resources(NamedTuple):

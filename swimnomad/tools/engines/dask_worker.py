@@ -13,6 +13,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
+lazy from distributed import get_worker
+
 from swimnomad.base.names import Value
 from swimnomad.base.version import __version__
 from swimnomad.scenario.files.capacity import limit_memory
@@ -65,8 +67,6 @@ def program_code() -> str:
 
 def adopt_memory_limit() -> None:
     """Make runs respect the worker's `--memory-limit`, near which Dask kills the worker."""
-    from distributed import get_worker
-
     with suppress(ValueError):  # No worker has called this.
         limit_memory(get_worker().memory_manager.memory_limit)
 

@@ -3,7 +3,6 @@
 import ipaddress
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -15,9 +14,8 @@ from swimnomad.tools.lab.guard import Guard
 from swimnomad.tools.lab.server import create_lab
 from swimnomad.tools.lab.session import LabSession
 from swimnomad.tools.lab.sim_session import SimSession
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.clusters.cluster import RunningCluster
+lazy from swimnomad.tools.lab.live_session import LiveSession
 
 
 async def run_lab(
@@ -58,8 +56,6 @@ async def run_lab(
 def _session(scenario: Scenario, on: str, seed: int, running: RunningCluster | None) -> LabSession:
     if on == "sim":
         return SimSession(scenario, seed)
-    from swimnomad.tools.lab.live_session import LiveSession
-
     return LiveSession(scenario, seed, running)
 
 

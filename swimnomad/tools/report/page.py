@@ -32,6 +32,9 @@ from swimnomad.tools.report.record import (
     encode_line,
     encode_lines,
 )
+lazy from swimnomad.tools.report.contents import contents_of
+lazy from swimnomad.tools.report.epidemic import spread_section
+lazy from swimnomad.tools.report.pool_page import pool_page
 
 PACKED_MAX = 2_900_000
 """Maximum size of the embedded record in characters; above it, packets are omitted."""
@@ -49,8 +52,6 @@ _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+)
 def make_page(record: RunRecord) -> str:
     """Return the HTML report for a run."""
     if record.header.backend == "model":
-        from swimnomad.tools.report.pool_page import pool_page
-
         return pool_page(record, page_style())
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
@@ -90,10 +91,6 @@ def _page_unchecked(record: Path) -> str | None:
 
 
 def _fill_template(record: RunRecord, packed: str, left_out: str = "") -> str:
-    # Every script imports this module, but few write a page.
-    from swimnomad.tools.report.contents import contents_of
-    from swimnomad.tools.report.epidemic import spread_section
-
     header, ending = record.header, record.ending
     script, style = _script("main.js"), page_style()
     log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}

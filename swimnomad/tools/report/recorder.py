@@ -7,7 +7,7 @@ from itertools import chain
 from math import floor
 from operator import itemgetter
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import msgspec
 
@@ -82,9 +82,7 @@ from swimnomad.tools.report.record import (
     RecordLine as Line,
 )
 from swimnomad.tools.report.writer import RecordWriter
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.spec.initial_conditions import Setup
+lazy from swimnomad.scenario.spec.initial_conditions import Setup
 
 MESSAGES_MAX = 50_000
 """Maximum number of gossip packets in a record."""

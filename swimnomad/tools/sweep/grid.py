@@ -11,7 +11,6 @@ from functools import partial
 from itertools import pairwise, product
 from math import prod
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import yaml
 from msgspec.structs import replace
@@ -39,9 +38,8 @@ from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import MEMBERS_MAX
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.files.like import Likeness
+lazy from swimnomad.scenario.files.adapting import AdaptedFile
+lazy from swimnomad.scenario.files.like import Likeness
 
 COMBINATIONS_MAX = 10_000
 NODES_KEY, PRODUCT_KEY = "cluster.nodes", "cluster.product"
@@ -202,8 +200,6 @@ class Grid:
 
         Invalid values are left for the loader to reject.
         """
-        from swimnomad.scenario.files.adapting import AdaptedFile
-
         file = AdaptedFile(self._root, self._written, rules)
         if changes.get(PRODUCT_KEY) in BY_NAME:
             file.set_product(changes[PRODUCT_KEY])

@@ -5,9 +5,10 @@ from array import array
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import product
-from typing import TYPE_CHECKING
 
 import msgspec
+lazy import numpy as np
+lazy from numpy.typing import NDArray
 
 from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
@@ -42,10 +43,6 @@ from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
 from swimnomad.tools.batch.statistics import Estimate, is_changed, nearest_rank, wilson_interval
 from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from swimnomad.tools.sweep.grid import Grid, Setting
-
-if TYPE_CHECKING:
-    import numpy as np
-    from numpy.typing import NDArray
 
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""
@@ -188,8 +185,6 @@ class Outcomes:
     """
 
     def __init__(self, grid: Grid, seeds: range) -> None:
-        import numpy as np
-
         self.grid = grid
         self.seeds = seeds
         self.settings = tuple(setting.masked for setting in grid.settings)
@@ -243,8 +238,6 @@ class Outcomes:
     @property
     def measured(self) -> list[str]:
         """The names of the measures that have a value in some run, or are always written."""
-        import numpy as np
-
         return [
             name
             for name, measure in MEASURES.items()
@@ -253,8 +246,6 @@ class Outcomes:
 
     def table(self) -> SweepTable:
         """Summarize the runs recorded so far."""
-        import numpy as np
-
         names = self.measured
         places = np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
         samples = [self.sample(place) for place in places]
@@ -288,8 +279,6 @@ class Outcomes:
 
     def sample(self, place: int) -> Sample:
         """Return the runs of a combination so far."""
-        import numpy as np
-
         runs = self._numbers[place]
         rows = np.flatnonzero(~np.isnan(runs[:, 0]))
 
@@ -326,8 +315,6 @@ class Outcomes:
     def _combination(
         self, place: int, names: Sequence[str], sample: Sample, standing: Standing
     ) -> Combination:
-        import numpy as np
-
         runs = self._numbers[place]
         first = self._numbers[0]
         is_there = ~np.isnan(runs[:, 0])
@@ -358,8 +345,6 @@ class Outcomes:
         )
 
     def _slowest(self, runs: NDArray[np.float64]) -> int:
-        import numpy as np
-
         order = (
             "close_calls",
             "false_positives",
@@ -374,8 +359,6 @@ class Outcomes:
 
     def rows(self) -> Iterator[Mapping[str, CellValue]]:
         """Yield one machine-readable row per run."""
-        import numpy as np
-
         names = self.measured
         for place, values in enumerate(self.combinations):
             settings = dict(zip((setting.key for setting in self.settings), values, strict=True))

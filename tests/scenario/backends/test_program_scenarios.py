@@ -203,7 +203,9 @@ def test_cli_requires_permission_to_run_commands(cli, tmp_path, words, error):
 def test_tune_validates_against_the_specified_product(monkeypatch, tmp_path, given, program):
     checked = []
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("swimnomad.scenario.run.check_machine", lambda _, one: checked.append(one))
+    monkeypatch.setattr(
+        "swimnomad.cli.simulate.tune_files.check_machine", lambda _, one: checked.append(one)
+    )
     targets = read_targets(None, {"members": "5", "detect-within": "9s", **given})
     assert check_real(targets, "hosts").program == program
     assert checked[0].cluster.main_program.product == (program or "swimnomad")

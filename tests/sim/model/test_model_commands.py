@@ -69,7 +69,7 @@ def test_long_run_on_sim_is_announced_and_names_the_model(swimnomad, monkeypatch
     def interrupt(*_):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("swimnomad.scenario.run.run_scenario", interrupt)
+    monkeypatch.setattr("swimnomad.cli.simulate.runs.run_scenario", interrupt)
     monkeypatch.setattr("swimnomad.scenario.forecast.is_compiled", lambda: True)
     estimate, hint, *_ = swimnomad("run", "scale-in").err.splitlines()
     assert re.fullmatch(r"estimate: this run takes about [2-6] min", estimate)

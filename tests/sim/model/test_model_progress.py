@@ -89,7 +89,7 @@ def test_run_prints_progress_to_a_pipe(capsys, monkeypatch) -> None:
     monkeypatch.setattr(model_progress, "FIRST_ESTIMATE", 0.0)
     monkeypatch.setattr(model_progress, "SAMPLE_INTERVAL", 0.01)
     monkeypatch.setattr(ModelProgress, "sample", sample_and_notify)
-    monkeypatch.setattr(run, "run_scenario", run_until_sampled)
+    monkeypatch.setattr("swimnomad.cli.simulate.runs.run_scenario", run_until_sampled)
     done = CommandLine(capsys, monkeypatch)("run", "kill-one", "--on", "model", "--json", "-")
     assert done.json()["passed"]
     assert done.err.startswith("progress: ")

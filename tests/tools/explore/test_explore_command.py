@@ -66,7 +66,7 @@ def test_ctrl_c_reports_the_number_of_completed_runs(
         return SearchReport(7, 0, 400.0, (), was_interrupted=True)
 
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("swimnomad.tools.explore.search.search", interrupted)
+    monkeypatch.setattr("swimnomad.cli.simulate.explore.search", interrupted)
     assert main(["explore", str(BASE), "--runs", "20"]) == 1
     captured = capsys.readouterr()
     assert captured.err == "swimnomad explore: interrupted after 7 of 20 runs\n"
@@ -130,7 +130,7 @@ def test_run_that_lost_data_after_too_many_faults_makes_the_outcome_unknown(
     tmp_path, capsys, monkeypatch
 ):
     report = SearchReport(40, stayed_down=3, excessive_failures=1)
-    monkeypatch.setattr("swimnomad.tools.explore.search.search", lambda *_, **__: report)
+    monkeypatch.setattr("swimnomad.cli.simulate.explore.search", lambda *_, **__: report)
     text = "{cluster: {nodes: 3, raft: true}, steps: [recover: ]}"
     status, verdict, errors = explore_outcomes(tmp_path, capsys, text)
     assert (status, verdict) == (1, "outcome unknown: 1 of 40 runs lost data")

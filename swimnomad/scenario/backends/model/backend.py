@@ -3,7 +3,6 @@
 import random
 from collections.abc import Callable, Mapping, Sequence
 from itertools import starmap
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -38,9 +37,8 @@ from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
 from swimnomad.sim.model.rest import ModelGossip
 from swimnomad.sim.rest import Part
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.backends.model.updates import ModelUpdates
+lazy from swimnomad.scenario.backends.model.updates import ModelUpdates
+lazy from swimnomad.scenario.backends.shared import load_rest
 
 
 class ModelBackend(Backend):
@@ -87,9 +85,6 @@ class ModelBackend(Backend):
         self._updates: ModelUpdates | None = None
         self.parts: list[Part] = [ModelGossip(cluster, nodes.numbers_of)]
         if has_application:
-            from swimnomad.scenario.backends.model.updates import ModelUpdates
-            from swimnomad.scenario.backends.shared import load_rest
-
             self.parts.append(load_rest.UpdatesPart(stream.facts, spec))
             if spec.rejoin_interval:
                 self.parts.append(load_rest.RejoinsPart(stream.facts, spec))

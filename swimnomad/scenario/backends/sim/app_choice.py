@@ -3,15 +3,13 @@
 from swimnomad.base.platforms import require_unix
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+lazy from swimnomad.scenario.backends.sim.app_function import FunctionApp
+lazy from swimnomad.scenario.backends.sim.app_programs import Programs
 
 
 def application_of(cluster: ScenarioCluster, *, is_recorded: bool = False) -> Application:
     """Return the application for one run of a cluster with `app` or with commands."""
     if cluster.app:
-        from swimnomad.scenario.backends.sim.app_function import FunctionApp
-
         return FunctionApp(cluster, is_recorded=is_recorded)
     require_unix("a program on sim")
-    from swimnomad.scenario.backends.sim.app_programs import Programs
-
     return Programs(is_recorded=is_recorded)

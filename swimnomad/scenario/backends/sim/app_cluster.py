@@ -47,6 +47,7 @@ from swimnomad.sim.cluster import CoreFactory, NodeSpec, SimCluster
 from swimnomad.sim.host import Host, core_seed
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
+lazy from swimnomad.scenario.backends.sim.app_client import ClientHost
 
 
 class AppOutputs(NamedTuple):
@@ -97,8 +98,6 @@ class AppCluster(SimCluster):
     def connect_client(self) -> None:
         """Put the application's outside client on the network, if it has one."""
         if self.app.client is not None:
-            from swimnomad.scenario.backends.sim.app_client import ClientHost
-
             ClientHost(self, self.app.client, partial(self._attach, traffic=Traffic()))
 
     def tcp_addresses(self, name: str) -> list[Address]:

@@ -6,7 +6,7 @@ from copy import copy
 from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -51,23 +51,31 @@ from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 lazy from swimnomad.base.cpu_quotas import quota_of
-
-if TYPE_CHECKING:
-    from swimnomad.journal.writer import OnLines
-    from swimnomad.scenario.backends.sim.application import Application
-    from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
-    from swimnomad.scenario.backends.sim.clients import OutsideClients
-    from swimnomad.scenario.backends.sim.junk_sender import JunkSender
-    from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-    from swimnomad.scenario.backends.sim.ring import SimRing
-    from swimnomad.scenario.backends.sim.server_control import SimServers
-    from swimnomad.scenario.backends.sim.twins import Twins
-    from swimnomad.scenario.backends.sim.update_log import UpdateLog
-    from swimnomad.scenario.backends.sim.watch import SimWatch
-    from swimnomad.sim.excess import Excess
-    from swimnomad.sim.idle import IdleSkipper
-    from swimnomad.sim.idle_traffic import IdleLoad
-    from swimnomad.sim.invariants import Invariants
+lazy from swimnomad.journal.writer import Journal, OnLines
+lazy from swimnomad.scenario.backends.shared.load_rest import RingPart, UpdatesPart
+lazy from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
+lazy from swimnomad.scenario.backends.sim.app_choice import application_of
+lazy from swimnomad.scenario.backends.sim.app_cluster import AppCluster, AppOutputs
+lazy from swimnomad.scenario.backends.sim.application import Application
+lazy from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
+lazy from swimnomad.scenario.backends.sim.clients import OutsideClients
+lazy from swimnomad.scenario.backends.sim.junk_sender import JunkSender
+lazy from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+lazy from swimnomad.scenario.backends.sim.rejoins import Rejoins
+lazy from swimnomad.scenario.backends.sim.ring import SimRing
+lazy from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
+lazy from swimnomad.scenario.backends.sim.server_control import SimServers
+lazy from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
+lazy from swimnomad.scenario.backends.sim.twins import Twins
+lazy from swimnomad.scenario.backends.sim.update_log import UpdateLog
+lazy from swimnomad.scenario.backends.sim.watch import SimWatch
+lazy from swimnomad.sim.excess import Excess
+lazy from swimnomad.sim.idle import IdleSkipper
+lazy from swimnomad.sim.idle_traffic import IdleLoad
+lazy from swimnomad.sim.invariants import Invariants
+lazy from swimnomad.sim.nomad_clients import ClientsPart
+lazy from swimnomad.sim.servers.idle import IdleServers
+lazy from swimnomad.sim.servers.rest import RaftPart
 
 START_UP_MAX = 1.0
 """Seconds for which the next node waits while a program that has just started is computing."""
@@ -101,8 +109,6 @@ class SimBackend(Backend):
         self._app_traffic = Traffic()
         self._journal = None
         if has_journal:
-            from swimnomad.journal.writer import Journal
-
             self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None
@@ -112,8 +118,6 @@ class SimBackend(Backend):
         self.invariants: Invariants | None = None
         """Checker that inspects every node after each of its steps; None if disabled."""
         if has_invariants:
-            from swimnomad.sim.invariants import Invariants
-
             self.invariants = Invariants(
                 self.world,
                 bound=lambda nodes: self._spec.bound(nodes).total,
@@ -146,8 +150,6 @@ class SimBackend(Backend):
     @cached_property
     def client_nodes(self) -> ClientNodes:
         """Nomad's clients."""
-        from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
-
         return ClientNodes(self.cluster, self._stream, self.client_hosts)
 
     def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
@@ -218,17 +220,11 @@ class SimBackend(Backend):
         self._gossip = CoreGossip(self.cluster)
         self.parts.append(self._gossip)
         if servers := self.cluster.servers:
-            from swimnomad.sim.servers.rest import RaftPart
-
             self._raft_parts.append(raft := RaftPart(self.world, servers))
             if cluster.client_places:
-                from swimnomad.sim.nomad_clients import ClientsPart
-
                 self._raft_parts.append(ClientsPart(self.world, raft, self.client_hosts))
             self.parts += self._raft_parts
         if cluster.runs_own_code:
-            from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
-
             if cluster.has_own_protocol:
                 self.parts.append(ObservedGossip(self, self._facts, cluster))
             self.parts.append(OwnCode(self, self._facts, cluster))
@@ -236,15 +232,10 @@ class SimBackend(Backend):
     def _start_loads(self, cluster: ScenarioCluster) -> SimRing | None:
         """Start what the product's application sends by itself, and return its ring."""
         if (cluster.rejoin or cluster.definition.dskit) and not cluster.runs_own_code:
-            from swimnomad.scenario.backends.sim.rejoins import Rejoins
-
             self._loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
             self.parts.append(rejoins)
         if not cluster.has_ring:
             return None
-        from swimnomad.scenario.backends.shared.load_rest import RingPart
-        from swimnomad.scenario.backends.sim.ring import SimRing
-
         self.parts.append(RingPart(self._stream, cluster))
         self._loads.append(ring := SimRing(self.world, cluster, self.cores, self._stream))
         return ring
@@ -253,10 +244,6 @@ class SimBackend(Backend):
         return NodeCores(cluster)
 
     def _make_watch(self) -> SimWatch:
-        # Only runs with an observer need these modules.
-        from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
-        from swimnomad.scenario.backends.sim.watch import SimWatch
-
         sockets = SocketMessages(self._facts.faults) if self._facts.apps.is_simulated else None
         if sockets is not None:
             self._stream.listen(ViewChanged, sockets.observe)
@@ -265,10 +252,7 @@ class SimBackend(Backend):
         )
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
-        if cluster.runs_own_code:  # Importing the event loops would slow down every other run.
-            from swimnomad.scenario.backends.sim.app_choice import application_of
-            from swimnomad.scenario.backends.sim.app_cluster import AppCluster, AppOutputs
-
+        if cluster.runs_own_code:
             self._app = app = self._app or application_of(cluster)
             program_of = self.cores.program_of
             nodes = AppCluster(
@@ -284,8 +268,6 @@ class SimBackend(Backend):
             return nodes
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
-        from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
-
         settings = raft_settings(cluster, cluster.agent_values)
         made = ServerCluster(self.world, self._core_factory, settings, self._stream)
         if self.invariants is not None and made.servers is not None:
@@ -315,12 +297,8 @@ class SimBackend(Backend):
         return VirtualAlarm()
 
     def skip_idle(self, planned: float) -> IdleSkipper:
-        from swimnomad.sim.idle import IdleSkipper
-
         servers = None
         if raft := self.cluster.servers:
-            from swimnomad.sim.servers.idle import IdleServers
-
             servers = IdleServers(self.world, raft, self.client_hosts, self._raft_parts)
         self._idle = IdleSkipper(
             self.world, self._gossip, self._tcp_packets, servers, planned, self._loads
@@ -365,8 +343,6 @@ class SimBackend(Backend):
 
     @cached_property
     def _sender_outside(self) -> JunkSender:
-        from swimnomad.scenario.backends.sim.junk_sender import JunkSender
-
         return JunkSender(self.world)
 
     async def restart(
@@ -423,8 +399,6 @@ class SimBackend(Backend):
 
     def servers(self) -> SimServers:
         """Return the Raft servers, for the steps that look inside them."""
-        from swimnomad.scenario.backends.sim.server_control import SimServers
-
         return SimServers(self.cluster, self._facts)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
@@ -505,9 +479,6 @@ class SimBackend(Backend):
 
     def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
         if self._updates is None:
-            from swimnomad.scenario.backends.shared.load_rest import UpdatesPart
-            from swimnomad.scenario.backends.sim.update_log import UpdateLog
-
             self.parts.append(UpdatesPart(self._facts, self._spec))
             product = self._spec.definition
             self._updates = UpdateLog(self.cluster, product, self._stream, self._queues.sample)
@@ -566,8 +537,6 @@ class SimBackend(Backend):
 
     @cached_property
     def _twins(self) -> Twins:
-        from swimnomad.scenario.backends.sim.twins import Twins
-
         stops_loser = self._app is None
         return Twins(self.cluster, self._stream, self._assign_sites, stops_loser=stops_loser)
 
@@ -610,8 +579,6 @@ class SimBackend(Backend):
 
     @cached_property
     def _clients(self) -> OutsideClients:
-        from swimnomad.scenario.backends.sim.clients import OutsideClients
-
         hold_time = self._spec.definition.hold_time
         return OutsideClients(self.cluster, hold_time, are_local=bool(self._spec.product))
 

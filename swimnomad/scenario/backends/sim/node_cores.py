@@ -27,6 +27,7 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.tcp_packets import FRAME_BYTES
 from swimnomad.sim.traffic import Traffic
 lazy from swimnomad.protocol.serf.plain import PlainNode
+lazy from swimnomad.scenario.backends.sim.server_cluster import raft_settings
 
 TWIN_MARK = "+twin"
 """Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
@@ -103,8 +104,6 @@ class NodeCores:
         self._randomize_name(name, settings)
         raft = None
         if cluster.raft and settings.is_server:
-            from swimnomad.scenario.backends.sim.server_cluster import raft_settings
-
             raft = raft_settings(cluster, settings.values)
         return NodeSpec(
             *(name, region, cluster.profile, cluster.scale, expect),

@@ -9,7 +9,7 @@ that only one step uses is defined next to that step.
 """
 
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
+from typing import Any, Protocol, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
@@ -19,11 +19,9 @@ from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.sim.rest import Part
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.links import LinkRule
-    from swimnomad.sim.excess import Excess
-    from swimnomad.sim.idle import IdleSkipper
+lazy from swimnomad.scenario.steps.base.links import LinkRule
+lazy from swimnomad.sim.excess import Excess
+lazy from swimnomad.sim.idle import IdleSkipper
 
 Work = Callable[[], Coroutine[Any, Any, None]]
 

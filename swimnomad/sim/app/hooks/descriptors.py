@@ -11,6 +11,7 @@ import socket
 import struct
 from functools import partial
 from typing import Any
+lazy import fcntl
 
 from swimnomad.sim.app.hooks.redirect import Simulated, original, owner_and_name
 from swimnomad.sim.app.net.messages import LOOPBACK
@@ -60,8 +61,6 @@ def _set_blocking(process: Process, descriptor: int, is_blocking: object) -> Non
 
 
 def _fcntl(process: Process, descriptor: int, command: int, argument: int = 0) -> int:
-    import fcntl
-
     if command == fcntl.F_GETFL:
         return os.O_RDWR | (0 if _get_blocking(process, descriptor) else os.O_NONBLOCK)
     if command == fcntl.F_SETFL:

@@ -10,6 +10,7 @@ from functools import partial
 from importlib import import_module
 from math import inf
 from typing import Any
+lazy import fcntl
 
 from swimnomad.base.children import STDIN_ENDED
 from swimnomad.sim.app.hooks.redirect import Simulated, original
@@ -23,8 +24,6 @@ open_stream = import_module("_pyio").open
 
 def events_of(descriptor: int) -> int:
     """Return the events of `poll` for a real descriptor."""
-    import fcntl
-
     poller = original(select, "poll")()
     poller.register(descriptor)
     events: int = sum(found for _, found in poller.poll(0))

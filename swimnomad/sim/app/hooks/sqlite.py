@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from typing import Any
+lazy import _sqlite3
 
 from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.scheduler import Killed
@@ -39,8 +40,6 @@ class _Vfs(ctypes.Structure):
 def _library() -> ctypes.CDLL | None:
     """Return the library that the `sqlite3` module uses, unless that hides its functions."""
     with suppress(ImportError, OSError, AttributeError):
-        import _sqlite3
-
         library = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
         library.sqlite3_vfs_find.restype = ctypes.POINTER(_Vfs)
         return library

@@ -60,6 +60,8 @@ class Calm(NamedTuple):
     """The time of the last step, or of the end of the last fault."""
     sides: Sequence[Collection[str]] | None = None
     """The groups of running members that reach each other; None if there is no partition."""
+    routine_writes: int = 0
+    """How many Raft entries can be in flight at any time, because a drill keeps writing."""
 
 
 class Part:

@@ -72,7 +72,8 @@ class Rest:
     @cached_property
     def _calm(self) -> Calm:
         is_whole = not (self._facts.faults.active_cuts() or self._facts.nodes.labels)
-        return Calm(self.calm_since, None if is_whole else sides_of(self._facts))
+        sides = None if is_whole else sides_of(self._facts)
+        return Calm(self.calm_since, sides, routine_writes=1 if self._scenario.drill else 0)
 
     def unrest(self) -> Iterator[Unrest]:
         """Yield what the parts report now, unless no check can see it."""

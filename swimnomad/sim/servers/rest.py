@@ -40,8 +40,9 @@ class RaftPart(Part):
                 yield Unrest("Raft to settle on a leader", patience, count, Sign.MISJUDGED)
             for leader in leaders:
                 followers = (one for one in servers if one.leader == leader.address)
-                if lag := sum(leader.node.log.last_index - one.applied_index for one in followers):
-                    yield Unrest("the Raft log to be applied", patience, abs(lag))
+                lags = (abs(leader.node.log.last_index - one.applied_index) for one in followers)
+                if lag := sum(lag for lag in lags if lag > calm.routine_writes):
+                    yield Unrest("the Raft log to be applied", patience, lag)
                 if sign := _peer_change(leader, servers):
                     patience += leader.settings.autopilot.server_stabilization_time
                     yield Unrest("the Raft peers to change", patience, sign=sign)

@@ -179,3 +179,10 @@ def test_probe_that_outlasts_the_suspicion_of_its_target_is_waited_for(on, seed)
     at_rest = run(cluster, "pause: node-2", expect=[check], on=on, seed=seed)
     longer = run(cluster, "pause: node-2", expect=[check], on=on, seed=seed, seconds=400)
     assert at_rest.checks[0].measured == longer.checks[0].measured
+
+
+def test_run_does_not_wait_for_the_routine_writes_of_a_drill():
+    cluster, check = "servers: 5, clients: 1, start: ready", "no-errors: {}, always: true"
+    for tenths in range(200, 206):  # One of these ends while a write is in flight.
+        text = scenario_text(cluster, "kill: client-1", seconds=tenths / 10, expect=[check])
+        assert run_scenario(load_text(f"{text}drill: true\nnetwork: {{latency: 30ms}}"), 1).passed

@@ -11,7 +11,6 @@ import random
 from bisect import bisect_right
 from collections.abc import Container, Iterable, Iterator, Mapping
 from functools import lru_cache
-from types import MappingProxyType
 from typing import Annotated, Literal
 
 import msgspec
@@ -344,7 +343,7 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
                 part.validate()
 
 
-SIMULATED_ONLY: Mapping[str, str] = MappingProxyType(
+SIMULATED_ONLY: Mapping[str, str] = frozendict(
     {"bandwidth": "live agents cannot simulate a bandwidth queue"}
 )
 """The `LinkFault` fields that work only in the simulator, each with the reason."""

@@ -1,7 +1,6 @@
 """The settings of an agent outside its gossip layer: Raft, heartbeats, ring, key and address."""
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Annotated, Any
 
 from swimnomad.base.names import Value
@@ -11,15 +10,15 @@ from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 Key = Annotated[bool | str, "key"]
 """A gossip key in Base64, True for the cluster's key, or False for no encryption."""
 
-OWN_SERVER_TYPES: Mapping[str, Any] = MappingProxyType(
+OWN_SERVER_TYPES: Mapping[str, Any] = frozendict(
     {"graceful_timeout": float, "migrate_raft_ids": bool, "remove_unknown_peers": bool}
 )
 """The type of each setting in the `server` block that only swimnomad has."""
-SNAPSHOT_TYPES: Mapping[str, Any] = MappingProxyType(
+SNAPSHOT_TYPES: Mapping[str, Any] = frozendict(
     {"raft_snapshot_interval": float, "raft_snapshot_threshold": int, "raft_trailing_logs": int}
 )
 """The type of each setting that only swimnomad's simulated servers have."""
-RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
+RAFT_TYPES: Mapping[str, Any] = frozendict(
     {
         "raft_multiplier": int,
         "raft_protocol": int,
@@ -41,7 +40,7 @@ RANGES = {
     "replication_factor": range(1, 101),
 }
 """The valid range of each bounded integer setting."""
-HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
+HEARTBEAT_TYPES: Mapping[str, Any] = frozendict(
     {
         "heartbeat_grace": float,
         "min_heartbeat_ttl": float,
@@ -50,7 +49,7 @@ HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
     }
 )
 """The type of each setting with which Nomad's servers watch its clients."""
-RING_TYPES: Mapping[str, Any] = MappingProxyType(
+RING_TYPES: Mapping[str, Any] = frozendict(
     {
         "heartbeat_period": float,
         "heartbeat_timeout": float,
@@ -61,9 +60,9 @@ RING_TYPES: Mapping[str, Any] = MappingProxyType(
     }
 )
 """The type of each setting of dskit's hash ring; see `ring.py`."""
-DSKIT_TYPES: Mapping[str, Any] = MappingProxyType({**RING_TYPES, "randomize_node_name": bool})
+DSKIT_TYPES: Mapping[str, Any] = frozendict({**RING_TYPES, "randomize_node_name": bool})
 """The type of each setting that only Loki, Mimir and Tempo have."""
-AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
+AGENT_TYPES: Mapping[str, Any] = frozendict(
     {
         **RAFT_TYPES,
         **HEARTBEAT_TYPES,

@@ -1,7 +1,6 @@
 """All products, by name."""
 
 from collections.abc import Mapping
-from types import MappingProxyType
 
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
@@ -35,12 +34,12 @@ PRODUCTS: tuple[Product, ...] = (
     SWIMNOMAD,
 )
 
-BY_NAME: Mapping[str, Product] = MappingProxyType(
+BY_NAME: Mapping[str, Product] = frozendict(
     {name: product for product in PRODUCTS for name in (product.name, *product.aliases)}
 )
 """The products by name and by alias."""
 
-LOG_FORMATS: Mapping[str, LogFormat] = MappingProxyType(
+LOG_FORMATS: Mapping[str, LogFormat] = frozendict(
     {
         product.name: product.logs
         for index, product in enumerate(PRODUCTS)

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable, Collection, Mapping
-from types import MappingProxyType
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -196,7 +195,7 @@ class ProductHints(NamedTuple):
         "If these nodes belong together, correct their join addresses and join them again"
     )
     """How to make one cluster of two."""
-    other_ports: Mapping[int, str] = MappingProxyType({})
+    other_ports: Mapping[int, str] = frozendict()
     """Default ports that are mistaken for the gossip port, each with its purpose."""
     http_port: int = 0
     """The default port of the HTTP API that `diagnose URL` reads; 0 if it reads none."""

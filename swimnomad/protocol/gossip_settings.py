@@ -7,7 +7,6 @@ A setting overrides one value of a profile. Every cluster-wide field of `SwimCon
 
 import typing
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
@@ -19,7 +18,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 
 _OF_ONE_NODE = ("name", "versions", "meta", "swim", "tags", "updates")
-SET_ELSEWHERE: Mapping[str, str] = MappingProxyType(
+SET_ELSEWHERE: Mapping[str, str] = frozendict(
     {
         "compat": "cluster.compat",
         "label": "cluster.labels",
@@ -46,8 +45,8 @@ def _types(config: type[msgspec.Struct]) -> dict[str, Any]:
     }
 
 
-SWIM_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SwimConfig))
-SERF_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SerfConfig))
+SWIM_TYPES: Final[Mapping[str, Any]] = frozendict(_types(SwimConfig))
+SERF_TYPES: Final[Mapping[str, Any]] = frozendict(_types(SerfConfig))
 """The type of each Serf setting, by name."""
 SHARES: Final = ("nack_fraction",)
 """Float settings that are fractions rather than durations."""
@@ -55,7 +54,7 @@ LIFEGUARD: Final = "lifeguard"
 """The setting of scenarios that stands for all of `LIFEGUARD_PARTS`."""
 LIFEGUARD_PARTS: Final = ("lha_probe", "lha_suspicion", "buddy")
 _OTHER_KEYS = ("coordinates", "name_conflict_vote")
-AGENT_SETTINGS: Final[Mapping[str, Any]] = MappingProxyType(
+AGENT_SETTINGS: Final[Mapping[str, Any]] = frozendict(
     {name: kind for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items() if name not in _OTHER_KEYS}
 )
 """Settings to add to the `gossip` block, excluding those that it already declares."""
@@ -87,7 +86,7 @@ def expand_lifeguard(overrides: Mapping[str, object]) -> dict[str, object]:
 
 
 def gossip_settings(
-    profile: str, scale: float = 1.0, overrides: Mapping[str, object] = MappingProxyType({})
+    profile: str, scale: float = 1.0, overrides: Mapping[str, object] = frozendict()
 ) -> SwimConfig:
     """Build the SWIM configuration from a scaled profile and unscaled overrides.
 

@@ -45,7 +45,7 @@ class Timers:
         self._schedule.at(time, _TIMER, self, setting, self.changes)
 
 
-_TIMER: Final[Any] = object()
+_TIMER: Final[Any] = sentinel("_TIMER")
 """Sentinel that marks a heap entry as a timer."""
 
 

@@ -118,7 +118,7 @@ async def send_stream(
     return failure
 
 
-GONE: Final = object()
+GONE = sentinel("GONE")
 """Sentinel result for a request whose client has disconnected."""
 
 

@@ -2,9 +2,8 @@
 
 from collections.abc import Hashable
 from dataclasses import dataclass
-from typing import Final
 
-_OTHERS: Final = object()
+_OTHERS = sentinel("_OTHERS")
 
 
 SOURCES_MAX = 1024

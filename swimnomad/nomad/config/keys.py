@@ -2,7 +2,6 @@
 
 import enum
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Union
 
 import msgspec
@@ -106,9 +105,9 @@ def nomad_name(key: str) -> str:
 
 def fields(
     *,
-    defaults: Mapping[str, object] = MappingProxyType({}),
-    shown: Mapping[str, str] = MappingProxyType({}),
-    within: Mapping[str, Mapping[str, Key]] = MappingProxyType({}),
+    defaults: Mapping[str, object] = frozendict(),
+    shown: Mapping[str, str] = frozendict(),
+    within: Mapping[str, Mapping[str, Key]] = frozendict(),
     **kinds: str,
 ) -> dict[str, Key]:
     """Build the key table of an unimplemented block from key names grouped by kind.

@@ -11,7 +11,6 @@ peers in sync with them. Which servers it verifies depends on its role:
 """
 
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 from typing import NamedTuple
 
 from swimnomad.base.names import Address
@@ -53,7 +52,7 @@ class Introduced(NamedTuple):
 
     known: frozenset[Address] = frozenset()
     strangers: frozenset[Address] = frozenset()
-    moved: Mapping[Address, Address] = MappingProxyType({})
+    moved: Mapping[Address, Address] = frozendict()
     """The new address of each moved peer, keyed by its address in the Raft configuration."""
 
 

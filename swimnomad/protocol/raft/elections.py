@@ -16,7 +16,6 @@ Source: Ongaro 2014, §3.4, §4.2.3, §9.6; hashicorp/raft v1.7.3, raft.go, runF
 """
 
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
 from swimnomad.protocol.raft.eligibility import Eligibility
@@ -45,7 +44,7 @@ from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import ElectionTimeout
 
-TRANSITIONS: Mapping[State, frozenset[State]] = MappingProxyType(
+TRANSITIONS: Mapping[State, frozenset[State]] = frozendict(
     {
         State.FOLLOWER: frozenset(
             # A sole voter and the target of a leadership transfer skip the pre-vote.

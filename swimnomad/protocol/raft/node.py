@@ -94,7 +94,7 @@ from swimnomad.protocol.raft.untrusted import (
     sender_of,
 )
 
-_REPLY_KINDS: Mapping[type, type] = MappingProxyType(
+_REPLY_KINDS: Mapping[type, type] = frozendict(
     {
         messages.AppendEntries: messages.AppendEntriesReply,
         messages.RequestVote: messages.RequestVoteReply,

@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 from typing import Any, Literal
 
 from swimnomad.base.names import Value
@@ -216,7 +215,7 @@ _WAN: dict[str, object] = {
     "gossip_to_the_dead_time": 60.0,
 }
 
-PROFILES: Mapping[str, Mapping[str, object]] = MappingProxyType(
+PROFILES: Mapping[str, Mapping[str, object]] = frozendict(
     {
         "lan": {},
         "wan": _WAN,

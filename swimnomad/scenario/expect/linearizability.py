@@ -112,7 +112,7 @@ class _TooMuchWork(Exception):
     """The search has reached its limit on states."""
 
 
-_UNREAD = object()
+_UNREAD = sentinel("_UNREAD")
 """A placeholder for any value that is never read."""
 
 

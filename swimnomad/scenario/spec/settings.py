@@ -3,7 +3,6 @@
 import json
 import random
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Any
 
 import msgspec
@@ -43,7 +42,7 @@ def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
     return kind
 
 
-SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
+SETTING_KINDS: Mapping[str, Any] = frozendict(
     {
         name: _kind(name, kind)
         for name, kind in {**SWIM_TYPES, **SERF_TYPES, **AGENT_TYPES, **TCP_TYPES}.items()
@@ -56,7 +55,7 @@ DURATION_SETTINGS = frozenset(
 )
 
 
-USUAL: Mapping[str, object] = MappingProxyType({"coordinates": False})
+USUAL: Mapping[str, object] = frozendict({"coordinates": False})
 """Settings that scenarios apply on top of the profile, unless they are overridden.
 
 No check depends on coordinates. They would add 130 bytes to each ack and consume random numbers,

@@ -11,7 +11,6 @@ import random
 import re
 from collections.abc import Container, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
-from types import MappingProxyType
 from typing import NamedTuple
 
 from swimnomad.base.names import HOST_NAME_MAX
@@ -28,7 +27,7 @@ _NOT_IN_NAMES = re.compile(r"[*?\[ /.+\0\ud800-\udfff]")
 NAME_ALLOWED = "a name of letters, digits and hyphens"
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
-NO_PLACES: Places = MappingProxyType({})
+NO_PLACES: Places = frozendict()
 SERVERS, CLIENTS = "servers", "clients"
 
 

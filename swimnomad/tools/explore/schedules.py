@@ -11,7 +11,6 @@ cluster is then expected to converge.
 import math
 import random
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 from typing import Literal
 
 import msgspec
@@ -241,7 +240,7 @@ def _write(draft: ScheduleDraft) -> StepKind | None:
     return requests.WriteStep(rate=draft.rng.randint(1, WRITE_RATE_MAX), lasting=lasting)
 
 
-TROUBLE: Mapping[str, Draw] = MappingProxyType(
+TROUBLE: Mapping[str, Draw] = frozendict(
     {
         "kill": _become(
             "dead", nodes.KillStep, lambda draft: draft.expendable() + draft.names("paused")
@@ -280,7 +279,7 @@ TROUBLE: Mapping[str, Draw] = MappingProxyType(
 `churn` and `repeat` are only shorthand for sequences of these steps.
 """
 
-RAFT_TROUBLE: Mapping[str, Draw] = MappingProxyType(
+RAFT_TROUBLE: Mapping[str, Draw] = frozendict(
     {
         **TROUBLE,
         "disk": _disk,
@@ -293,7 +292,7 @@ RAFT_TROUBLE: Mapping[str, Draw] = MappingProxyType(
 )
 """Additional generators for Raft clusters; `copy` is a `start` from another server's disk."""
 
-NEEDS: Mapping[str, str] = MappingProxyType({"restart": "kill", "resume": "pause"})
+NEEDS: Mapping[str, str] = frozendict({"restart": "kill", "resume": "pause"})
 """Dependencies between step types: enabling one also enables its counterpart."""
 
 

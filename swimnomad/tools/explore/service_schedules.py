@@ -13,7 +13,6 @@ do that, so the schedules are biased in three ways:
 import math
 import random
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Literal
 
 from msgspec.structs import replace
@@ -104,9 +103,7 @@ def _partition(draft: ScheduleDraft) -> StepKind | None:
     return links.PartitionStep(side, against, one_way=draft.rng.random() < 0.5)
 
 
-_TROUBLE: Mapping[str, Draw] = MappingProxyType(
-    {**TROUBLE, "restart": _restart, "partition": _partition}
-)
+_TROUBLE: Mapping[str, Draw] = frozendict({**TROUBLE, "restart": _restart, "partition": _partition})
 
 
 def random_service_scenario(

@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
 from functools import partial
 from ipaddress import IPv4Address
-from typing import Final, Protocol, cast
+from typing import Protocol, cast
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, SwimnomadError
@@ -28,7 +28,7 @@ from swimnomad.tools.served.api.tasks import SimTasks
 
 logger = logging.getLogger(__name__)
 
-_END: Final = object()
+_END = sentinel("_END")
 
 
 class Callee(Protocol):

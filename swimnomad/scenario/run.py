@@ -36,7 +36,7 @@ from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.unsimulated import without_unsimulated_figures
-from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import release_arrays
@@ -178,7 +178,7 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
     start, observer = perf_counter(), options.watched_by
     if not options.allow_commands and options.running is None:
         check_commands_allowed(scenario, "pass allow_commands=True")
-    if options.on == "hosts":
+    if capabilities(options.on).runs_programs:
         scenario = with_real_version(scenario)
     configured = as_configured(scenario)
     observer(RunStarted(configured, options.on, seed))

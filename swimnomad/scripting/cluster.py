@@ -25,6 +25,7 @@ from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -131,9 +132,9 @@ class Cluster(StepMethods[StepResult]):
         backend = backend_of(on, attach, has_attach_options=has_attach_options)
         if listen is None and join:
             raise ConfigError('join requires `listen`, such as listen="127.0.0.1"')
-        if listen is not None and backend != "sim":
+        if listen is not None and not capabilities(backend).is_simulated:
             raise ConfigError("listen: requires simulated nodes; real agents always have ports")
-        if skip_idle and (backend != "sim" or listen):
+        if skip_idle and (listen or not capabilities(backend).skips_idle):
             raise ConfigError("skip_idle: not supported on real agents")
         if attach is None and not app:
             cluster.setdefault("start", "ready")

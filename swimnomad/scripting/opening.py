@@ -11,7 +11,7 @@ from swimnomad.base.platforms import require_unix
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.role_names import with_role_names
-from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
+from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES, capabilities
 from swimnomad.scenario.spec.python_values import scalar_text
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.arguments import given, parse, validate
@@ -58,7 +58,8 @@ def function_keys(key: str, app: object) -> dict[str, object]:
 
 def parse_setup(top: Mapping[str, object], cluster: Mapping[str, object], on: str) -> Scenario:
     """Parse the top-level keys and the `cluster` section of a script's scenario."""
-    has_nomad_clients = on == ATTACHED and not {"product", "config"} & cluster.keys()
+    names_product = bool({"product", "config"} & cluster.keys())
+    has_nomad_clients = capabilities(on).is_attached and not names_product
     setup = parse(given({**top, "cluster": cluster}), has_nomad_clients=has_nomad_clients)
     return replace(setup, exact_timing=True)
 

@@ -13,7 +13,7 @@ lazy from swimnomad.scenario.files.like import Likeness
 lazy from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
 lazy from swimnomad.scenario.files.programs import check_commands_allowed
 lazy from swimnomad.scenario.files.with_app import with_app
-lazy from swimnomad.scenario.spec.capabilities import ATTACHED
+lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.sweep.grid import Grid, Setting
@@ -88,10 +88,12 @@ class ProgramChoice:
     def check_backends(self, *backends: str) -> None:
         """Raise a usage error if a program is selected, but no backend can run it."""
         is_file = self.program.lower().endswith((".yaml", ".yml"))
-        may_be_python = is_file and not self.binary and "sim" in backends
-        if (self.program or self.binary) and not ("hosts" in backends or may_be_python):
+        runs_python = any(capabilities(one).runs_python for one in backends)
+        runs_programs = any(capabilities(one).runs_programs for one in backends)
+        may_be_python = is_file and not self.binary and runs_python
+        if (self.program or self.binary) and not (runs_programs or may_be_python):
             raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
-        if self.app and "sim" not in backends:
+        if self.app and not runs_python:
             raise click.UsageError("--app requires the sim backend")
 
     def load(

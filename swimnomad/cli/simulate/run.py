@@ -202,15 +202,17 @@ def command(
             raise click.UsageError(
                 f"{flag} is not supported by the model backend, which does not record single events"
             )
-    for flag, value in (("--skip-idle", skip_idle), ("--check-repeatable", check_repeatable)):
-        if value and backend != "sim":
-            raise click.UsageError(f"{flag} requires the sim backend")
+    features = capabilities(backend)
+    if skip_idle and not features.skips_idle:
+        raise click.UsageError("--skip-idle requires the sim backend")
+    if check_repeatable and not features.has_journal:
+        raise click.UsageError("--check-repeatable requires the sim backend")
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
-    if journal is not None and (is_many or not capabilities(backend).has_journal):
+    if journal is not None and (is_many or not features.has_journal):
         raise click.UsageError("--journal requires a single run on sim; use --report instead")
-    if logs is not None and (is_many or backend != "sim" or cluster is not None):
+    if logs is not None and (is_many or not features.has_node_logs or cluster is not None):
         raise click.UsageError(
             "--logs requires a single local run on sim; --report keeps the logs of real agents"
         )
@@ -221,7 +223,7 @@ def command(
     if pcap is not None:
         packets = replace(packets or PacketOptions(), pcap_path=pcap)
     if packets is not None:
-        is_local_sim = backend == "sim" and cluster is None
+        is_local_sim = features.has_node_logs and cluster is None
         _check_packets(
             packets,
             is_one_simulation=is_local_sim and not is_many,

@@ -87,7 +87,7 @@ class Runs:
             }
         fix_hash_seed(self.scenarios.values(), self._inputs)
         self.outputs.check(self._inputs, self.backend)
-        if self.backend == "sim":
+        if capabilities(self.backend).has_journal:
             self.outputs.omit_journals_with_keys(self.scenarios.values())
         if self.logs is not None:
             for scenario in self.scenarios.values():

@@ -37,6 +37,7 @@ lazy from swimnomad.cli.simulate.tune_files import (
     saved_path,
 )
 lazy from swimnomad.cli.simulate.tune_rollout import tune_rollout
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.steps.rollout import rollout_of
 lazy from swimnomad.tools.tune.advice import Advice
 lazy from swimnomad.tools.tune.limits import check_possible
@@ -200,7 +201,7 @@ def command(
                 save=save,
             )
     check_possible(targets)
-    if binary and check != "hosts":
+    if binary and not (check and capabilities(check).runs_programs):
         raise click.UsageError("--binary requires --check hosts")
     programs = None if check is None else check_real(targets, check, binary)
     store = open_store(cache_dir, "tune")

@@ -18,6 +18,7 @@ lazy from swimnomad.products.program import Program
 lazy from swimnomad.scenario.files.loader import check_scenario
 lazy from swimnomad.scenario.files.masking import shareable_yaml
 lazy from swimnomad.scenario.run import check_machine
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.tune.advice import Advice
 lazy from swimnomad.tools.tune.saving import demonstration, saved_scenarios
@@ -36,7 +37,8 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
     Raises:
         UsageError: If it cannot.
     """
-    programs = ProgramChoice(_real_product(targets, binary) if backend == "hosts" else "", binary)
+    product = _real_product(targets, binary) if capabilities(backend).runs_programs else ""
+    programs = ProgramChoice(product, binary)
     scenario = demonstration("--check", targets, targets.current)
     if programs.program:
         cluster = replace(scenario.cluster, program=Program(product=programs.program))

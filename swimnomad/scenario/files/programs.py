@@ -169,7 +169,7 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
         return [f"This ran on {found.title}.", *found.notes]
     if programs == [OWN_AGENT]:
         notes = list(stand_in_notes(scenario, on))
-        if on == "model" and skips_joins(scenario):
+        if capabilities(on).skips_joins and skips_joins(scenario):
             notes.append(
                 "The cluster started converged, because the first step only waits for its joins. "
                 "They would dominate the queues and the total traffic, so those are unknown."
@@ -225,7 +225,7 @@ def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
         yield _pool_note(cluster)
     if cluster.clients and not capabilities(on).is_simulated:
         yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
-    if on == "model" and product.dskit:
+    if product.dskit and not capabilities(on).limits_tcp_writers:
         yield (
             f"The model does not simulate {product.title}'s limit on concurrent writers. Under "
             "network faults or high latency, it has too few suspicions and false positives."

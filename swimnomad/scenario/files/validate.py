@@ -34,7 +34,6 @@ from swimnomad.scenario.files.validate_programs import (
     unsupported,
 )
 from swimnomad.scenario.spec.capabilities import (
-    ATTACHED,
     capabilities,
     refusal,
     runs_raft,
@@ -118,17 +117,18 @@ class Validator(StepSurvey):
         return RaftClusterRules(self)
 
     def _add_programs(self, scenario: Scenario) -> None:
+        is_attached = capabilities(self.on).is_attached
         self._programs = self._programs + [
             one
             for one in programs_of(scenario)
-            if (one.launcher or one.command or self.on == ATTACHED) and one not in self._programs
+            if (one.launcher or one.command or is_attached) and one not in self._programs
         ]
 
     def all(self) -> Problems:
         """Yield the errors of the whole scenario."""
         scenario = self.scenario
         later = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
-        if self.on != ATTACHED:  # A running cluster is valid as it is.
+        if not capabilities(self.on).is_attached:
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
             if scenario.cluster.groups:
                 yield from _local(group_problems(scenario.cluster, self.on))

@@ -21,7 +21,7 @@ from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.settings import changed_settings
@@ -252,7 +252,8 @@ def _product(cluster: ScenarioCluster, result: Result) -> str:
     changed = (f"{name} = {value}" for name, value in result.settings.items())
     settings = ", ".join(changed) or "default settings"
     title = f"{cluster.definition.title} {cluster.version}".strip()
-    is_started = not (capabilities(result.backend).is_simulated or result.backend == ATTACHED)
+    features = capabilities(result.backend)
+    is_started = not (features.is_simulated or features.is_attached)
     if is_started and cluster.main_program == OWN_AGENT and not cluster.kind:
         changes = f" ({settings})" if result.settings else ""
         return f"swimnomad with {title}'s settings{changes} on "

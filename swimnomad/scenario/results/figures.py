@@ -70,7 +70,11 @@ def figures_of(
         queues=queues,
         queue_peak=deepest_queue(queues),
         queue_growth=queue_growth(facts),
-        dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
+        dropped_messages=(
+            dict(facts.messages.discarded.most_common())
+            if capabilities(on).counts_dropped_messages
+            else None
+        ),
         leave_failure_events=sum(facts.leaves.mistaken.values()),
         ineffective_steps=tuple(facts.steps.ineffective.values()),
         leaves_taken_for_crashes=facts.leaves.fraction_mistaken,

@@ -16,7 +16,7 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.check_text import CHECK_STATUS, INDENT, RUN_STATUS, check_lines
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 
 WIDTH = 80
@@ -146,7 +146,7 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
     length = show_seconds(result.cluster_seconds)
     if capabilities(result.backend).is_simulated:
         length = f"{length} simulated in {show_seconds(result.wall_seconds)}"
-    where = "the attached cluster" if result.backend == ATTACHED else result.backend
+    where = "the attached cluster" if capabilities(result.backend).is_attached else result.backend
     yield printable(f"{status}: {result.scenario} on {where}, seed {result.seed}, {length}")
 
 

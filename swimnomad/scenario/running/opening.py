@@ -7,7 +7,7 @@ from swimnomad.scenario.facts.lists import ConvergenceTracked
 from swimnomad.scenario.facts.nodes import AllStarted, ClusterDeclared
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, runs_raft
+from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.units import show_seconds
@@ -28,7 +28,7 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
         OperationError: If the cluster could not be started.
     """
     backend, cluster, network = run.backend, scenario.cluster, scenario.network
-    verb = "attaching to" if backend.name == ATTACHED else "starting"
+    verb = "attaching to" if capabilities(backend.name).is_attached else "starting"
     run.stream.on_progress(f"{verb} {plural(sum(cluster.sizes.values()), 'node')}")
     at_once = not capabilities(backend.name).runs_protocol
     declare_cluster(run.stream, cluster, has_outside=scenario.has_outside, at_once=at_once)

@@ -6,7 +6,7 @@ from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.results.result import QueueResults, Result
-from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.check_context import Scene
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -26,7 +26,7 @@ def as_far_as_simulated(
 
 def without_unsimulated_figures(result: Result, scenario: Scenario) -> Result:
     """Return the result without the figures that skipped joins would have dominated."""
-    if result.backend != "model" or not skips_joins(scenario):
+    if not (capabilities(result.backend).skips_joins and skips_joins(scenario)):
         return result
     return replace(result, queues=QueueResults(), queue_peak=None, messages=None, bytes=None)
 
@@ -34,7 +34,7 @@ def without_unsimulated_figures(result: Result, scenario: Scenario) -> Result:
 def _unlimited_writers(scene: Scene, scenario: Scenario) -> str:
     """Return why the product could have dropped packets for lack of a writer; or else nothing."""
     product, network = scene.cluster.definition, scenario.network
-    if scene.backend.name != "model" or product.packets != "tcp":
+    if capabilities(scene.backend.name).limits_tcp_writers or product.packets != "tcp":
         return ""
     links = (network, *network.links)
     delay = max((link.latency.longest for link in links if link.latency), default=0.0)
@@ -55,7 +55,7 @@ def _skipped_joins(expectation: Expectation, scene: Scene, scenario: Scenario) -
     """Return why a check could have failed during the joins, or in their backlog; or nothing."""
     check = expectation.args
     covers_joins = check.KIND == "state" and expectation.always and not expectation.of
-    are_skipped = scene.backend.name == "model" and skips_joins(scenario)
+    are_skipped = capabilities(scene.backend.name).skips_joins and skips_joins(scenario)
     if not (are_skipped and (check.NEEDS_TRAFFIC or covers_joins)):
         return ""
     return (
@@ -67,7 +67,7 @@ def _skipped_joins(expectation: Expectation, scene: Scene, scenario: Scenario) -
 def unsimulated_traffic(scene: Scene) -> str:
     """Return what the real product would also have sent by now, with a remedy; or else nothing."""
     cluster, product = scene.cluster, scene.cluster.definition
-    if scene.backend.name == ATTACHED or cluster.main_program != OWN_AGENT:
+    if capabilities(scene.backend.name).is_attached or cluster.main_program != OWN_AGENT:
         return ""
     if product.app_gossip:
         gossip = f"{product.title} also gossips {product.app_gossip}"

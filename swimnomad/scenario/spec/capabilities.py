@@ -23,10 +23,22 @@ class Capabilities(Value, frozen=True, kw_only=True):
     nodes_max: int = NODES_MAX
     is_simulated: bool = False
     """Whether it runs in virtual time within this process, instead of starting real agents."""
+    is_attached: bool = False
+    """Whether its cluster was already running, and is therefore valid as it is."""
     runs_protocol: bool = True
     """Whether every node runs the protocol code, which is required for events and records."""
     has_journal: bool = False
     """Whether a run produces a single journal that can be replayed."""
+    has_node_logs: bool = False
+    """Whether it can write a log for each node, and trace their packets."""
+    skips_idle: bool = False
+    """Whether it can skip the time in which nothing can change."""
+    skips_joins: bool = False
+    """Whether it starts converged if the first step only waits for the joins."""
+    limits_tcp_writers: bool = True
+    """Whether a product that gossips over TCP drops packets while all of its writers are busy."""
+    counts_dropped_messages: bool = False
+    """Whether a result says which messages the nodes have discarded."""
     simulates_links: bool = False
     """Whether links have their own queues, which bandwidth limits require."""
     has_tcp_loss: bool = True
@@ -48,6 +60,9 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         implementation="sim.backend:SimBackend",
         is_simulated=True,
         has_journal=True,
+        has_node_logs=True,
+        skips_idle=True,
+        counts_dropped_messages=True,
         runs_python=True,
         has_node_settings=True,
         simulates_links=True,
@@ -69,6 +84,8 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
         runs_protocol=False,
+        skips_joins=True,
+        limits_tcp_writers=False,
         has_node_settings=True,
         simulates_links=True,
         has_faults_outside_nodes=True,
@@ -76,7 +93,10 @@ CAPABILITIES: Mapping[str, Capabilities] = {
 }
 ATTACHED = "attach"
 """The backend of a run on a cluster that is already running. It is not a choice of `--on`."""
-_ALL = {**CAPABILITIES, ATTACHED: Capabilities(implementation="attach.backend:AttachedBackend")}
+_ALL = {
+    **CAPABILITIES,
+    ATTACHED: Capabilities(implementation="attach.backend:AttachedBackend", is_attached=True),
+}
 _OTHER = Capabilities()
 
 
@@ -104,5 +124,5 @@ def refusal(backend: str, protocol: type | None) -> str:
     """Return the error for a backend that lacks a protocol, with the backends that have it."""
     known = (name for name, features in CAPABILITIES.items() if features.runs_protocol)
     usable = listed([name for name in known if supports(name, protocol)])
-    where = "an attached cluster" if backend == ATTACHED else backend
+    where = "an attached cluster" if capabilities(backend).is_attached else backend
     return f"not supported on {where}; it works on {usable}"

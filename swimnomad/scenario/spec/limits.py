@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from swimnomad.protocol.raft.config import SERVERS_MAX
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 
@@ -25,7 +25,7 @@ def exceeded_limit(
         most, where = LOCAL_NODES_MAX, "with a program"
     if nodes > most:
         return f"expected at most {most} nodes {where}, got {nodes}"
-    if on == ATTACHED and len(cluster.server_names) > SERVERS_MAX:
+    if capabilities(on).is_attached and len(cluster.server_names) > SERVERS_MAX:
         return ""  # A running cluster is valid as it is.
     for region, count in Counter(server_regions).items():
         if count > SERVERS_MAX:

@@ -23,7 +23,7 @@ from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import DURATION_SETTINGS, override_problems
@@ -112,7 +112,7 @@ def _app(cluster: ScenarioCluster, on: str) -> Problems:
         yield Problem("cluster.app-members", text)
     elif not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app):
         yield Problem("cluster.app", f"expected package.module:function, got {cluster.app!r}")
-    elif on != "sim":
+    elif not capabilities(on).runs_python:
         yield Problem("cluster.app", f"not supported on {on}; use --on sim")
     elif cluster.product or cluster.raft:
         yield Problem("cluster.app", "requires a scenario without `product`, `raft` and `servers`")
@@ -202,7 +202,7 @@ def _nomad_clients(cluster: ScenarioCluster, on: str) -> Problems:
     key, clients = "cluster.clients", cluster.client_places
     if clients and not capabilities(on).has_nomad_clients:
         yield Problem(key, f"Nomad clients are not supported on {on}; use sim, live or --attach")
-    elif clients and (cluster.regions or cluster.labels) and on != ATTACHED:
+    elif clients and (cluster.regions or cluster.labels) and not capabilities(on).is_attached:
         yield Problem(key, "not supported with several regions or labelled clusters")
 
 

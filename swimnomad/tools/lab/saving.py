@@ -22,6 +22,7 @@ from swimnomad.scenario.results.app_failures import lacks_member_lists
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.playing import Player
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.sim_stage import MOMENT
@@ -41,7 +42,7 @@ async def save(stage: Stage, name: str = "") -> str:
         ConfigError: If the session is not a valid scenario.
     """
     scenario = stage.to_scenario()
-    if scenario.attached or stage.backend.name != "sim":
+    if scenario.attached or not capabilities(stage.backend.name).runs_python:
         scenario = without_programs(scenario)
     end = math.ceil(scenario.duration * 1000) / 1000
     scenario = msgspec.structs.replace(

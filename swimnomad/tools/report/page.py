@@ -32,6 +32,7 @@ from swimnomad.tools.report.record import (
     encode_line,
     encode_lines,
 )
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.tools.report.contents import contents_of
 lazy from swimnomad.tools.report.epidemic import spread_section
 lazy from swimnomad.tools.report.pool_page import pool_page
@@ -51,7 +52,7 @@ _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+)
 
 def make_page(record: RunRecord) -> str:
     """Return the HTML report for a run."""
-    if record.header.backend == "model":
+    if not capabilities(record.header.backend).runs_protocol:
         return pool_page(record, page_style())
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
@@ -82,7 +83,9 @@ def _page_unchecked(record: Path) -> str | None:
     """Render the report without decoding all of the record; return None if that is not possible."""
     data = read_record_bytes(record)
     header = decode_header(data.partition(b"\n")[0])
-    if header.backend == "model" or len(packed := _pack(data, _QUICK)) > PACKED_MAX:
+    if not capabilities(header.backend).runs_protocol:
+        return None
+    if len(packed := _pack(data, _QUICK)) > PACKED_MAX:
         return None
     lines = [decode_line(row) for row in _DESCRIBED.findall(data)]
     ending = next((line for line in lines if isinstance(line, Ending)), None)

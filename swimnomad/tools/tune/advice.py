@@ -13,6 +13,7 @@ from swimnomad.base.prose import listed, plural
 from swimnomad.products.product import Profile
 from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.files.writing import written_value
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion
@@ -174,7 +175,9 @@ def _command(search: SettingsSearch, scorecard: Scorecard, number: int) -> str:
         if getattr(ran, key) != getattr(given, key):
             changes[key] = write_duration(getattr(ran, key))
     words = ["swimnomad", "run", search.targets.scenario_file]
-    words += ["--skip-idle"] if search.backend == "sim" else ["--on", search.backend]
+    words += (
+        ["--skip-idle"] if capabilities(search.backend).skips_idle else ["--on", search.backend]
+    )
     for key, value in changes.items():
         words += ["--set", f"{key}={value if isinstance(value, str) else json.dumps(value)}"]
     return shlex.join([*words, "--seed", str(search.run_seed(number))])

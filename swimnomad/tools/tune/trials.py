@@ -21,6 +21,7 @@ from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
 from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
@@ -148,7 +149,7 @@ class Trials:
         scenario = msgspec.structs.replace(
             given,
             cluster=targets.cluster(self._timings, targets.members),
-            skip_idle=self._on == "sim" and not given.network.highest_loss,
+            skip_idle=capabilities(self._on).skips_idle and not given.network.highest_loss,
         )
         if targets.has_servers:
             # A higher multiplier delays the first election, which must not hide the faults.
@@ -262,7 +263,7 @@ class Trials:
             steps=(),
             expect=(),
             # The rare effects of loss, which skipping omits, are what trials measure.
-            skip_idle=on == "sim" and not network.highest_loss,
+            skip_idle=capabilities(on).skips_idle and not network.highest_loss,
         )
         return scenario if counts_bytes else _uncompressed(scenario)
 

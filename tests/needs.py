@@ -32,6 +32,7 @@ PROGRAMS = {
     "jq": "the Debian package jq",
     "memberlist-node": "it with `go build -C reproduce/load/member -o DIRECTORY/memberlist-node`",
     "mtr": "the Debian package mtr-tiny",
+    "nc": "the Debian package netcat-openbsd",
     "nft": "the Debian package nftables",
     "nomad": "the conda-forge package nomad, version 1.11.3",
     "openssl": "the Debian package openssl",

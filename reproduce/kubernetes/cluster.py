@@ -29,7 +29,7 @@ ROOT = Path(__file__).resolve().parents[2]
 DIRECTORY_VARIABLE = "SWIMNOMAD_KUBERNETES"
 WAIT_TIME, POLL_INTERVAL = 300.0, 2.0
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-_SHELL_TOOLS = ("sh", "cp", "rm", "dd", "seq", "sleep", "grep", "curl")
+_SHELL_TOOLS = ("sh", "cp", "rm", "dd", "seq", "sleep", "grep", "curl", "nc")
 Manifest = dict[str, Any]
 
 
@@ -55,10 +55,11 @@ def _run(command: list[str], text: str = "") -> str:
 
 
 def import_images(*products: str) -> None:
-    """Create `test/PRODUCT:1` for each product, with nothing but its program and libraries."""
+    """Create `test/PRODUCT:1` for each product, with its program and no shell."""
     _import_program("pause", "sleep", "infinity")
     for product in products:
-        _import_program(product, PROGRAMS[product])
+        # The printed repairs test the links between Consul's servers with nc.
+        _import_program(product, PROGRAMS[product], tools=["nc"] if product == "consul" else [])
     if "consul" in products:
         _import_program("consul-with-shell", "consul", tools=_SHELL_TOOLS)
 

@@ -9,10 +9,16 @@ from typing import Any
 from reproduce.repairs.checkout import diagnose, run_swimnomad
 from reproduce.repairs.cluster import THREE, Cluster
 from reproduce.repairs.states import leader_and_followers
+from swimnomad.clusters.state.links import CONNECT
+
+_LINK_CHECK = f"sh -c 'node={{node}}; ip netns exec host$((${{node#n}} - 1)) {CONNECT}'"
+"""The suggested link check, which enters the node's network namespace instead of using `ssh`."""
 
 
-def gate(cluster: Cluster, name: str, *flags: str) -> int:
-    """Return the exit status of `--safe-to-stop`."""
+def gate(cluster: Cluster, name: str, *flags: str, has_link_check: bool = True) -> int:
+    """Return the exit status of `--safe-to-stop`. Only Consul gets a link check."""
+    if has_link_check and cluster.product == "consul":
+        flags += ("--link-check", _LINK_CHECK)
     target = ",".join(map(cluster.url, THREE))
     words = ("cluster", "status", "--attach", target, "--safe-to-stop", name)
     return run_swimnomad(cluster, *words, *flags).returncode
@@ -26,8 +32,8 @@ def gate_with_followers_apart(product: str, is_raft_only: bool) -> dict[str, int
         is_raft_only: Whether only the Raft port is blocked. Otherwise gossip is blocked too.
 
     Returns:
-        The exit status for the `leader` and for a `follower`, and for the leader once the
-        followers are `reconnected`.
+        The exit status for the `leader`, for the leader `without link check`, for a `follower`,
+        and for the leader once the followers are `reconnected`.
     """
     cluster = Cluster(product)
     cluster.form_three()
@@ -35,7 +41,12 @@ def gate_with_followers_apart(product: str, is_raft_only: bool) -> dict[str, int
     port = f" tcp dport {cluster.raft_port}" if is_raft_only else ""
     directions = permutations(map(cluster.ip, (first, second)))
     cluster.drop(*(f"ip saddr {source} ip daddr {target}{port}" for source, target in directions))
-    statuses = {"leader": gate(cluster, leader), "follower": gate(cluster, first, "--wait", "1m")}
+    # A follower is safe only once the cluster has settled, so the leader is refused for its links.
+    statuses = {
+        "follower": gate(cluster, first, "--wait", "1m"),
+        "leader": gate(cluster, leader),
+        "without link check": gate(cluster, leader, has_link_check=False),
+    }
     cluster.drop()
     return {**statuses, "reconnected": gate(cluster, leader, "--wait", "3m")}
 

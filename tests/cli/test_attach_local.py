@@ -162,7 +162,7 @@ def test_leader_is_safe_to_stop_only_while_its_followers_reach_each_other(cluste
             assert gate(name, "--wait", "2m").startswith(f"It is safe to stop {name}")
         (leader,) = cluster_status()["leaders"]
         first, second = (name for name in hosts if name != leader)
-        assert f"{first} and {second} answer each other's RPC requests" in gate(leader)
+        assert f"{first} and {second} reach each other's RPC port" in gate(leader)
         run("faults", "set", "cut", "--block", "--to", hosts[second], "--address", urls[first])
         refusal = gate(leader, status=1)
         assert refusal.startswith(f"It is not safe to stop {leader}")

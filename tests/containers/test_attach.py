@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import signal
 
 import psutil
@@ -34,8 +35,10 @@ def test_interrupted_and_killed_runs_are_undone(tmp_path):
     keys = "http://127.0.0.1:8500/v1/kv/?keys"
     with project_up(tmp_path, EXAMPLES / "consul" / "compose.yaml") as project:
         project.wait_until_healthy(5, has_leader=True)
-        gate = project.run("cluster", "status", "--safe-to-stop", "server-2", "--wait", "2m")
-        assert "It is safe to stop server-2: 2 healthy voters" in gate
+        (leader,) = json.loads(project.run("cluster", "status", "--json"))["leaders"]
+        follower = "server-3" if leader == "server-2" else "server-2"
+        gate = project.run("cluster", "status", "--safe-to-stop", follower, "--wait", "2m")
+        assert f"It is safe to stop {follower}: 2 healthy voters" in gate
         diagnosis = project.run("diagnose")
         assert "Consul in dc1 has 3 voters and 2 live clients" in diagnosis
         assert "Logs of Consul from 5 nodes" in diagnosis

@@ -15,7 +15,7 @@ from tests.needs import why_missing
 pytestmark = [
     pytest.mark.live,
     pytest.mark.kubernetes,
-    pytest.mark.needs("consul", "dskit-node", "ip", "openssl", "curl"),
+    pytest.mark.needs("consul", "dskit-node", "ip", "openssl", "curl", "nc"),
 ]
 PROGRAMS = ("kubelet", "kube-apiserver", "kubectl", "etcd", "coredns", "containerd", "helm")
 CANNOT_START = 77

@@ -204,10 +204,21 @@ def up(*, detach: bool, **given: Any) -> int:  # noqa: ANN401
     callback=positive_seconds,
     help="With --safe-to-stop, wait this long for it to become safe.",
 )
+@option(
+    "--link-check",
+    metavar="COMMAND",
+    help="With --safe-to-stop, a command that succeeds if the server {node} can connect to {host}"
+    " and {port}. Required for the leader of Consul.",
+)
 @cluster_options("read", "trust_members", shared=("wait",))
 @json_option
 def status(
-    *, cluster: RunningCluster, stopping: str | None, wait: float | None, as_json: bool
+    *,
+    cluster: RunningCluster,
+    stopping: str | None,
+    wait: float | None,
+    link_check: str | None,
+    as_json: bool,
 ) -> None:
     """Show the status of every agent in a cluster.
 
@@ -220,9 +231,9 @@ def status(
     from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
 
     if stopping is not None:
-        check_safe_to_stop(cluster, stopping, wait or 0.0, as_json=as_json)
-    elif wait is not None:
-        raise click.UsageError("--wait requires --safe-to-stop")
+        check_safe_to_stop(cluster, stopping, wait or 0.0, link_check, as_json=as_json)
+    elif wait is not None or link_check is not None:
+        raise click.UsageError(f"{'--wait' if wait else '--link-check'} requires --safe-to-stop")
     elif cluster.place.reads_views:
         print_answers(address_status(cluster), as_json=as_json)
     else:

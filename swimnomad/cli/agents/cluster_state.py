@@ -82,7 +82,9 @@ def _node_json(view: NodeView, *, is_voter: bool) -> dict[str, object]:
     }
 
 
-def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_json: bool) -> None:
+def check_safe_to_stop(
+    cluster: RunningCluster, node: str, wait: float, link_check: str | None, *, as_json: bool
+) -> None:
     """Say whether a node can be stopped, and exit with status 1 unless that was proved."""
     if (reader := cluster.place.state_reader()) is None:
         raise UsageError(f"--safe-to-stop needs an HTTP API, which {cluster.place.title} lacks")
@@ -91,7 +93,7 @@ def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_js
     with suppress(UsageError):  # It may also be an IP address, or a name that only the API knows.
         if not node.endswith(".global"):
             node = resolver_of(cluster).node(node)
-    safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait))
+    safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait, link_check))
     is_safe = safety.verdict == "safe"
     if as_json:
         answer = {"node": node, "verdict": safety.verdict, "safe": is_safe, "reason": safety.reason}

@@ -6,7 +6,9 @@ import json
 import shlex
 from collections.abc import Mapping, Sequence
 
+from swimnomad.clusters.state.links import CONNECT
 from swimnomad.clusters.state.namespace import HelmRelease, NamespaceFacts, WorkloadFacts
+from swimnomad.products.product import Product
 
 WAIT = "10m"
 """How long a printed command waits. The kubelet delays a restart by up to 5 minutes."""
@@ -56,10 +58,15 @@ def delete_pods(objects: NamespaceFacts, pods: Sequence[str]) -> list[str]:
     return [start_deletion(objects, *pods), wait_for_deletion(objects, pods)]
 
 
-def delete_when_safe(objects: NamespaceFacts, workload: WorkloadFacts, pod: str) -> list[str]:
+def delete_when_safe(
+    objects: NamespaceFacts, workload: WorkloadFacts, pod: str, product: Product
+) -> list[str]:
     """Return the commands that delete a server's pod once the others form a quorum."""
     target = f"k8s:{objects.name}/{workload.name}"
-    gate = "swimnomad", "cluster", "status", "--attach", target, "--safe-to-stop", pod
+    gate = ["swimnomad", "cluster", "status", "--attach", target, "--safe-to-stop", pod]
+    if product.api is not None and not product.api.relay_path:
+        container = f"--container={workload.container}"
+        gate += ["--link-check", f"{objects.kubectl('exec', container)} {{node}} -- {CONNECT}"]
     deletion, wait = delete_pods(objects, [pod])
     return [f"{shlex.join([*gate, '--wait', WAIT])} && {deletion}", wait]
 

@@ -1,25 +1,34 @@
-"""Checks whether servers reach each other, which a new election requires.
+"""Checks whether servers reach each other's RPC port, which a new election requires.
 
-Followers send each other no Raft messages, so their Raft state does not show that. Nomad and
-swimnomad can pass a request on to another server. Consul cannot, but it counts its gossip probes.
+Followers send each other no Raft messages, so their Raft state does not show that. Neither does
+gossip, which uses other ports. Nomad and swimnomad can pass a request on to another server. Consul
+cannot, so only a command of the user can test its links.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+import re
+import shlex
+import subprocess
 from collections.abc import Mapping, Sequence
 from itertools import permutations
 from typing import NamedTuple
 
-from swimnomad.base.prose import plural
+import trio
+
 from swimnomad.clusters.state.reader import StateReader
+from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
-from swimnomad.products.state.probe_counts import METRICS_INTERVAL, ProbeCounts, has_probed_all
+from swimnomad.products.logs.messages import host_of
 from swimnomad.products.state.views import NodeView
 
-STALE_INTERVALS = 2
-"""Number of metrics intervals that began before they were watched: the one that an agent shows at
-first, and the one that is under way then."""
+CONNECT = "nc -z -w 3 {host} {port}"
+"""The part of a link check that runs on a server."""
+COMMAND_TIME = 15.0
+"""Seconds after which a link check is stopped."""
+_EXAMPLE = f"--link-check 'ssh {{node}} {CONNECT}'"
+_PLAIN_WORD = re.compile(r"[\w:][\w.:-]*", re.ASCII)
+"""A value that no program takes for an option, and that no remote shell expands."""
 
 
 class Link(NamedTuple):
@@ -30,53 +39,49 @@ class Link(NamedTuple):
     problem: str = ""
     """Unless it works, a clause that says what was seen."""
     remedy: str = ""
-    """If it is unknown, a sentence that says what would decide it."""
-    is_pending: bool = False
-    """Whether nothing speaks against it, and further readings can prove it."""
+    """If it is unknown, sentences that say what would decide it."""
 
 
 Links = Mapping[tuple[str, str], Link]
 """The links by the URLs of their source and their target."""
+_UNCHECKED = Link(
+    None,
+    "their API cannot test the connections between their RPC ports",
+    f"Pass a command that connects from one server to another, such as `{_EXAMPLE}`. Or connect"
+    " from each of the other voters to the RPC port of each other one by hand, and stop the leader"
+    " only if all these connections succeed.",
+)
 
 
 class LinkChecker:
-    """Checks the links between the servers of one cluster, once in each reading."""
+    """Checks the links between the servers of one cluster.
 
-    def __init__(self, reader: StateReader) -> None:
+    Args:
+        reader: The reader of the cluster.
+        command: A command line that succeeds if `{node}` can connect to `{host}` and `{port}`. If
+            it is None, the servers' API is used.
+
+    Raises:
+        UsageError: If the command is invalid.
+    """
+
+    def __init__(self, reader: StateReader, command: str | None = None) -> None:
         assert reader.product.api is not None
         self._reader, self._api = reader, reader.product.api
-        self._urls: list[str] = []
-        self._intervals: dict[str, list[ProbeCounts]] = defaultdict(list)
-        """The consecutive metrics intervals of each server, since the servers last changed."""
+        self._words = [] if command is None else _split(command)
+        self.can_check = bool(self._words or self._api.relay_path)
+        """Whether there is any way to test a link."""
 
     async def check(self, servers: Sequence[NodeView]) -> Links:
-        """Return the link from each of these servers to each other one.
-
-        Pass no servers for a reading in which they need no check, so that old evidence expires.
-        """
-        urls = [server.url for server in servers]
-        if urls != self._urls:
-            self._urls = urls
-            self._intervals.clear()
+        """Return the link from each of these servers to each other one."""
         links: dict[tuple[str, str], Link] = {}
 
-        async def relay(pair: tuple[NodeView, NodeView]) -> None:
+        async def check_pair(pair: tuple[NodeView, NodeView]) -> None:
             source, target = pair
-            links[source.url, target.url] = await self._relay(source, target)
+            test = self._run_command if self._words else self._relay
+            links[source.url, target.url] = await test(*pair) if self.can_check else _UNCHECKED
 
-        async def count(source: NodeView) -> None:
-            is_counted = await self._read_probe_counts(source)
-            for target in (server for server in servers if server is not source):
-                links[source.url, target.url] = (
-                    _judge_probes(source, target, self._intervals[source.url])
-                    if is_counted
-                    else _without_metrics(source)
-                )
-
-        if self._api.relay_path:
-            await run_for_each(relay, list(permutations(servers, 2)))
-        elif len(servers) > 1:
-            await run_for_each(count, servers)
+        await run_for_each(check_pair, list(permutations(servers, 2)))
         return links
 
     async def _relay(self, source: NodeView, target: NodeView) -> Link:
@@ -94,63 +99,52 @@ class LinkChecker:
             f"Allow {path} on the servers, which needs {self._api.paths[self._api.relay_path]}.",
         )
 
-    async def _read_probe_counts(self, server: NodeView) -> bool:
-        """Add a server's latest metrics interval, and return whether it counts probes and acks."""
-        assert self._api.read_probe_counts is not None
-        counts = await self._api.read_probe_counts(self._reader.requests_to(server), server)
-        if counts is None:
-            return False
-        intervals = self._intervals[server.url]
-        if intervals and intervals[-1].start == counts.start:
-            intervals.pop()
-        elif intervals and intervals[-1].start + METRICS_INTERVAL != counts.start:
-            intervals.clear()
-        intervals.append(counts)
-        return True
+    async def _run_command(self, source: NodeView, target: NodeView) -> Link:
+        """Run the user's command. If it fails, either the link or the command may be broken."""
+        values = {
+            "{node}": self._reader.given_name(source.url) or source.name,
+            "{host}": host_of(target.raft_address),
+            "{port}": target.raft_address.rpartition(":")[2],
+        }
+        subject = f"the link check from {source.name} to {target.name}"
+        # The servers chose these values, and `ssh` passes its arguments to a shell.
+        if odd := [value for value in values.values() if not _PLAIN_WORD.fullmatch(value)]:
+            problem = f"{subject} was not run, because {odd[0]!r} is not safe in a command"
+            return Link(None, problem, "Test the RPC ports by hand before you stop the leader.")
+        words = self._words
+        for placeholder, value in values.items():
+            words = [word.replace(placeholder, value) for word in words]
+        if failure := await _failure_of(words):
+            return Link(
+                None,
+                f"{subject} failed (`{shlex.join(words)}`: {failure})",
+                "If the command itself works, open the RPC port between these servers before you"
+                " stop the leader.",
+            )
+        return Link(True)
 
 
-def _without_metrics(server: NodeView) -> Link:
-    return Link(
-        None,
-        f"the metrics of {server.name} do not show its gossip probes",
-        "Allow /v1/agent/metrics on the servers, which needs agent:read, and do not filter out"
-        " `memberlist.probeNode` or `serf.coordinate.adjustment-ms`.",
-    )
+def _split(command: str) -> list[str]:
+    """Return the words of a link check, or raise `UsageError`."""
+    # Without {node}, the command would test the route from this machine.
+    if "{node}" not in command or "{host}" not in command:
+        raise UsageError(f"--link-check must contain {{node}} and {{host}}, as in {_EXAMPLE}")
+    try:
+        return shlex.split(command)
+    except ValueError as error:
+        raise UsageError(f"--link-check is not a valid command line: {error}") from None
 
 
-def _judge_probes(source: NodeView, target: NodeView, intervals: Sequence[ProbeCounts]) -> Link:
-    """Judge a link by the source's probes. The counts do not say which member has missed one."""
-    for index in range(len(intervals[-1].pools)):
-        if has_probed_all(_answered_intervals(intervals, index, target.host), index):
-            return Link(True)
-    fresh = intervals[STALE_INTERVALS:]
-    probes = sum(interval.probes for interval in fresh)
-    missed = sum(max(interval.probes - interval.direct_acks, 0) for interval in fresh)
-    if missed:
-        return Link(
-            None,
-            f"{source.name} got no direct ack for {missed:,} of {plural(probes, 'gossip probe')}",
-            "Run `swimnomad diagnose` on the servers' logs to find the link that fails. If the"
-            " loss is only occasional, use a longer --wait.",
-        )
-    return Link(
-        None,
-        f"{source.name} was not watched for long enough to have probed every other server",
-        "Use a longer --wait.",
-        is_pending=True,
-    )
-
-
-def _answered_intervals(
-    intervals: Sequence[ProbeCounts], pool_index: int, host: str
-) -> list[ProbeCounts]:
-    """Return the last intervals in which a host was in a pool, and each probe got a direct ack."""
-    answered: list[ProbeCounts] = []
-    listed_for = 0
-    for interval in intervals:
-        listed_for = listed_for + 1 if host in interval.pools[pool_index].server_hosts else 0
-        if listed_for > STALE_INTERVALS and interval.direct_acks == interval.probes > 0:
-            answered.append(interval)
-        else:
-            answered.clear()
-    return answered
+async def _failure_of(words: Sequence[str]) -> str:
+    """Run a command, and return why it failed, or "" if it succeeded."""
+    try:
+        with trio.fail_after(COMMAND_TIME):
+            done = await trio.run_process(
+                words, stdout=subprocess.DEVNULL, capture_stderr=True, check=False
+            )
+    except trio.TooSlowError:
+        return f"no result within {COMMAND_TIME:g} s"
+    except OSError as error:
+        return error.strerror or str(error)
+    last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+    return (last_line or f"exit status {done.returncode}") if done.returncode else ""

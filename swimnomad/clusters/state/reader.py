@@ -137,6 +137,11 @@ class StateReader:
         given = (url for url, lead in self._leads.items() if lead.interest is Interest.GIVEN)
         return next((url for url in given if self._leads[url].name == name), None)
 
+    def given_name(self, url: str) -> str:
+        """Return the name by which its place knows the node at an address, or "" if none does."""
+        lead = self._leads.get(url)
+        return lead.name if lead and lead.interest is Interest.GIVEN else ""
+
     def requests_to(self, view: NodeView) -> NodeRequests:
         """Return an object for further requests to a node that has answered."""
         return NodeRequests(self._access, self.product, view.url, view.pool, has_replied=True)

@@ -9,7 +9,6 @@ from typing import NamedTuple, Protocol
 
 from swimnomad.base.names import Value
 from swimnomad.products.joining import Places
-from swimnomad.products.state.probe_counts import ProbeCounts
 from swimnomad.products.state.views import NodeView
 
 
@@ -98,8 +97,6 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     """Adds the cluster-wide state. It is read from one node per leader."""
     relay_path: str = ""
     """A stream that a server passes on to the RPC port of the server whose ID is appended."""
-    read_probe_counts: Callable[[Requests, NodeView], Awaitable[ProbeCounts | None]] | None = None
-    """Reads a server's latest metrics interval. A product with Raft has this or `relay_path`."""
     filtered_header: str = ""
     """The header, in lower case, that marks a reply from which the ACLs have removed entries."""
     port_at: Places = ()

@@ -28,7 +28,6 @@ from swimnomad.products.state.hashicorp import (
     with_other_pools,
     with_status,
 )
-from swimnomad.products.state.probe_counts import ProbeCounts, ProbedPool
 from swimnomad.products.state.views import CatalogNode, Member, NodeView, Status
 
 _CATALOG = "/v1/catalog/nodes?stale"
@@ -131,7 +130,6 @@ class _DebugConfig(GoStruct):
     consul_raft_election_timeout: str = ""
     probe_interval: str = msgspec.field(default="", name="GossipLANProbeInterval")
     probe_timeout: str = msgspec.field(default="", name="GossipLANProbeTimeout")
-    wan_probe_interval: str = msgspec.field(default="", name="GossipWANProbeInterval")
     gossip_interval: str = msgspec.field(default="", name="GossipLANGossipInterval")
     gossip_nodes: int = msgspec.field(default=0, name="GossipLANGossipNodes")
     suspicion_mult: int = msgspec.field(default=0, name="GossipLANSuspicionMult")
@@ -157,7 +155,6 @@ class _Stats(msgspec.Struct):
     raft: RaftStats | None = None
     consul: ServerStats = msgspec.field(default_factory=ServerStats)
     serf_lan: SerfStats = msgspec.field(default_factory=SerfStats)
-    serf_wan: SerfStats = msgspec.field(default_factory=SerfStats)
 
 
 class _Self(GoStruct):
@@ -261,35 +258,6 @@ async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
     return replace(view, catalog=_catalog(nodes)) if nodes else view
 
 
-async def _read_probe_counts(requests: Requests, view: NodeView) -> ProbeCounts | None:
-    """Return a server's probes in the LAN and WAN pools, or None if its metrics lack them."""
-    agent, metrics = await requests.get(SELF, _Self), await requests.get(_METRICS, Metrics)
-    if agent is None or metrics is None or metrics.start is None:
-        return None
-    config = agent.debug_config
-    intervals = durations(lan=config.probe_interval, wan=config.wan_probe_interval)
-    probes = metrics.samples_in_all_pools("memberlist.probeNode")
-    # Each direct ack adjusts the network coordinate, and an indirect one does not.
-    acks = metrics.samples_in_all_pools("serf.coordinate.adjustment-ms")
-    if not (acks and intervals.get("lan") and intervals.get("wan")):
-        return None
-    # The WAN pool has only servers, so a pass over it is short even if there are many clients.
-    wan_members = await _read_members(requests, _WAN_MEMBERS, own_name="")
-    pools = (
-        _probed_pool(view.members or (), agent.stats.serf_lan, intervals["lan"]),
-        _probed_pool(wan_members or (), agent.stats.serf_wan, intervals["wan"]),
-    )
-    return ProbeCounts(metrics.start, probes, acks, pools)
-
-
-def _probed_pool(members: Sequence[Member], stats: SerfStats, probe_interval: float) -> ProbedPool:
-    alive = [member for member in members if member.status == "alive"]
-    # The ACLs may hide members from the list, but not from the statistics.
-    size = max(len(alive), stats.members - stats.failed - stats.left)
-    hosts = frozenset(member.host for member in alive if member.raft_address)
-    return ProbedPool(probe_interval, size - 1, hosts)
-
-
 def _own_view(agent: _Self) -> NodeView:
     member, config, raft = agent.member.parsed(), agent.debug_config, agent.stats.raft
     view = NodeView(
@@ -335,7 +303,6 @@ CONSUL_API = StateApi(
     },
     read_node=_read_node,
     read_cluster=_read_cluster,
-    read_probe_counts=_read_probe_counts,
     filtered_header="x-consul-results-filtered-by-acls",
     tls_at=("ports.https", "-https-port"),
     variables=Variables(

@@ -92,10 +92,6 @@ class SerfStats(msgspec.Struct):
     """The statistics of a gossip pool."""
 
     encrypted: bool | None = None
-    members: int = 0
-    """Number of all members, including those that have failed or left."""
-    failed: int = 0
-    left: int = 0
 
 
 class _Metric(GoStruct):
@@ -109,17 +105,6 @@ class Metrics(GoStruct):
 
     counters: list[_Metric] | None = None
     samples: list[_Metric] | None = None
-    timestamp: str = ""
-
-    @property
-    def start(self) -> float | None:
-        """The start of the interval as a Unix time, or None if the reply lacks it."""
-        # Go appends the name of the time zone: "2024-03-01 10:00:10 +0000 UTC".
-        without_name = self.timestamp.rpartition(" ")[0]
-        try:
-            return datetime.strptime(without_name, "%Y-%m-%d %H:%M:%S %z").timestamp()
-        except ValueError:
-            return None
 
     @property
     def separates_pools(self) -> bool:
@@ -133,10 +118,6 @@ class Metrics(GoStruct):
             for metric in (*(self.counters or ()), *(self.samples or ()))
             if metric.name.endswith(suffix) and (metric.labels or {}).get(_POOL_LABEL) != "wan"
         )
-
-    def samples_in_all_pools(self, suffix: str) -> int:
-        """Return the number of a metric's samples, whatever their labels."""
-        return sum(metric.count for metric in self.samples or () if metric.name.endswith(suffix))
 
     def receives_gossip(self) -> bool | None:
         """Return whether a UDP packet has arrived, or None if none had to."""

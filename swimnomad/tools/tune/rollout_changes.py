@@ -111,7 +111,7 @@ class WorkloadChanges:
             return
         objects, workload = self._objects, self._workload
         for pod in reversed(objects.pods_of(workload)):
-            yield from command_lines.delete_when_safe(objects, workload, pod.name)
+            yield from command_lines.delete_when_safe(objects, workload, pod.name, self._product)
             yield from command_lines.wait_for_pods(objects, [pod.name])
         if not self._goes_by_hand(old, later) and workload.policy.strategy != "OnDelete":
             yield command_lines.resume_rollout(objects, workload)

@@ -178,6 +178,10 @@ def test_chart_with_a_fixed_probe_is_rolled_out_by_hand_on_old_kubernetes():
     assert patched_spec(advice)["updateStrategy"]["type"] == "OnDelete"
     gates = [shlex.split(line)[6] for line in advice.rollout_commands if "--safe-to-stop" in line]
     assert gates == ["consul-2", "consul-1", "consul-0"]
+    option, link_check = shlex.split(advice.rollout_commands[0])[7:9]
+    assert option == "--link-check"
+    assert link_check.startswith("kubectl ")
+    assert link_check.endswith(" {node} -- nc -z -w 3 {host} {port}")
     assert "RollingUpdate" not in advice.rollout_commands[-1]
 
 

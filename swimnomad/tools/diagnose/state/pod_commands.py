@@ -126,16 +126,18 @@ class PodCommands:
         self, workload: WorkloadFacts, pods: Sequence[str], *, is_gated: bool
     ) -> Steps:
         """Delete running pods one at a time; with `is_gated`, each once a quorum can spare it."""
-        objects = self._objects
+        objects, product = self._objects, self._shell.cluster.product
         if workload.needs_flush:
-            flush = flush_instruction(self._shell.cluster.product)
+            flush = flush_instruction(product)
             which = pods[0] if len(pods) == 1 else f"each of {abbreviated(pods)} in turn"
             text = f"For {which}: {flush}. Then delete it, and wait until the new pod is ready."
             yield manual(workload.name, text)
             return
         for pod in pods:
             if is_gated:
-                yield from _run(pod, *command_lines.delete_when_safe(objects, workload, pod))
+                yield from _run(
+                    pod, *command_lines.delete_when_safe(objects, workload, pod, product)
+                )
             else:
                 yield from _run(pod, *command_lines.delete_pods(objects, [pod]))
             # Without a quorum, a server may be ready only once the others have the change too.

@@ -24,8 +24,6 @@ from swimnomad.tools.diagnose.state.result import Unread
 from swimnomad.tools.diagnose.state.tolerance import objections_to, reliable_voters
 from swimnomad.tools.diagnose.state.wording import named
 
-PENDING_TIME = 75.0
-"""Seconds to keep watching if the answer only needs more readings, whatever the timeout."""
 _ASK_THE_VOTERS = "Pass the address of each voter, with a token that may read its Raft state."
 
 
@@ -38,22 +36,27 @@ class StopSafety(Value, frozen=True):
     """For an unknown verdict, the clauses of `reason` that say what could not be checked."""
     decide: tuple[str, ...] = ()
     """For an unknown verdict, sentences that say what would decide it."""
-    is_pending: bool = False
-    """Whether it is unknown only because the cluster has not been watched for long enough."""
+    is_final: bool = False
+    """Whether it is unknown for a reason that further readings do not change."""
     unread: tuple[Unread, ...] = ()
 
 
-async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> StopSafety:
+async def wait_safe_to_stop(
+    reader: StateReader, node: str, timeout: float, link_check: str | None = None
+) -> StopSafety:
     """Read a cluster until stopping a node is safe twice in a row, or `timeout` seconds are over.
 
+    `link_check` is the command of a `LinkChecker`.
+
     Raises:
-        UsageError: If the product has no Raft, or a cluster that could be read has no such node.
+        UsageError: If the product has no Raft, a cluster that could be read has no such node, or
+            the command is invalid.
     """
     if not reader.product.has_raft:
         raise UsageError(
             f"--safe-to-stop checks a Raft quorum, and {reader.product.title} has none"
         )
-    checker, answers = LinkChecker(reader), list[StopSafety]()
+    checker, answers = LinkChecker(reader, link_check), list[StopSafety]()
 
     async def judge(readings: Sequence[Reading]) -> None:
         target = reader.url_of(node) or node
@@ -64,8 +67,7 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
             return False
         if answers[-1].verdict == "safe":
             return answers[-2].verdict == "safe"
-        limit = max(timeout, PENDING_TIME) if answers[-1].is_pending else timeout
-        return readings[-1].time - readings[0].time >= limit
+        return answers[-1].is_final or readings[-1].time - readings[0].time >= timeout
 
     await reader.watch(is_enough, after_reading=judge)
     return answers[-1]
@@ -76,18 +78,16 @@ async def safety_of(
 ) -> StopSafety:
     """Judge the last reading for a name, an IP address or a URL."""
     clusters = clusters_in(product, readings)
-    electors: list[Node] = []
     if found := _find(clusters, target):
         cluster, stopping = found
         healthy = [node for node in reliable_voters(cluster) if node not in stopping]
         safety = _judge_quorum(cluster, stopping, healthy)
         if safety.verdict == "safe" and cluster.leader in stopping:
-            electors = healthy
+            links = await checker.check([node.view for node in healthy])
+            safety = _judge_election(cluster, healthy, links, safety.reason)
+            safety = replace(safety, is_final=safety.verdict == "unknown" and not checker.can_check)
     else:
         safety = _unread_leader("no leader could be asked who the voters are")
-    links = await checker.check([node.view for node in electors])
-    if electors:
-        safety = _judge_election(cluster, electors, links, safety.reason)
     return replace(safety, unread=tuple(unread_in(clusters)))
 
 
@@ -165,11 +165,10 @@ def _judge_election(
         return _connected(electors, cluster.quorum, usable)
 
     if quorum := quorum_with(lambda link: link.works is True):
-        messages = "RPC requests" if cluster.api.relay_path else "gossip probes"
         return StopSafety(
             "safe",
-            f"{reason}. It is the leader, so writes pause for an election. {named(quorum)} answer"
-            f" each other's {messages}",
+            f"{reason}. It is the leader, so writes pause for an election. {named(quorum)} reach"
+            " each other's RPC port",
         )
     reason += ". It is the leader, and the other voters must reach each other to elect a new one"
     ordered = [links[pair] for pair in permutations((node.view.url for node in electors), 2)]
@@ -182,7 +181,6 @@ def _judge_election(
         f"{reason}, but {'; '.join(_problems(unknown))}",
         unchecked=_problems(unknown),
         decide=tuple(dict.fromkeys(link.remedy for link in unknown)),
-        is_pending=bool(quorum_with(lambda link: bool(link.works) or link.is_pending)),
     )
 
 

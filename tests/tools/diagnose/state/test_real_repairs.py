@@ -57,18 +57,23 @@ def test_token_reaches_members_whose_certificates_verify():
 @pytest.mark.parametrize(
     ("product", "is_raft_only"),
     [
-        pytest.param("consul", False, marks=pytest.mark.needs("consul")),
+        pytest.param("consul", False, marks=pytest.mark.needs("consul", "nc")),
+        pytest.param("consul", True, marks=pytest.mark.needs("consul", "nc")),
         pytest.param("nomad", True, marks=pytest.mark.needs("nomad")),
     ],
 )
 def test_leader_is_not_safe_to_stop_while_its_followers_are_apart(product, is_raft_only):
     statuses = run_in_sandbox(gate_with_followers_apart, product, is_raft_only)
-    assert statuses == {"leader": 1, "follower": 0, "reconnected": 0}
+    assert statuses == {"leader": 1, "without link check": 1, "follower": 0, "reconnected": 0}
 
 
 @on_testbed
 @pytest.mark.parametrize(
-    "product", [pytest.param(name, marks=pytest.mark.needs(name)) for name in ("consul", "nomad")]
+    "product",
+    [
+        pytest.param("consul", marks=pytest.mark.needs("consul", "nc")),
+        pytest.param("nomad", marks=pytest.mark.needs("nomad")),
+    ],
 )
 def test_gated_rolling_restart_keeps_its_quorum_and_gets_no_needless_repair(product):
     result = run_in_sandbox(roll, product, False)

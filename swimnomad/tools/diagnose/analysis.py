@@ -191,8 +191,10 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     rule = RULES[explanation.cause]
     events = sorted(explanation.events, key=BY_TIME)
     significant = [event for event in events if event.kind not in _ROUTINE] or events
-    fit = explanation.fit
-    if explanation.alternatives or case.logs.clocks_disagree:
+    fit, alternatives = explanation.fit, list(explanation.alternatives)
+    if rule.lookalike:
+        alternatives.insert(0, Alternative(rule.lookalike, tuple(explanation.nodes)))
+    if alternatives or case.logs.clocks_disagree:
         fit = min(fit, Fit.LIKELY)
     if rule.needs_two_views and case.has_one_view and not explanation.injected:
         fit = min(fit, Fit.PLAUSIBLE)
@@ -200,7 +202,7 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
     candidates = [(rule.cause, own_check)]
     candidates += [
         (other.cause, fill_template(case, RULES[other.cause].check, other.nodes))
-        for other in explanation.alternatives
+        for other in alternatives
     ]
     checks = [f"For {cause}, {check}." for cause, check in candidates if check]
     if any(RULES[cause].is_probed for cause, _ in candidates):
@@ -214,7 +216,7 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         end=last_time(significant) if case.logs.timed else None,
         summary=f"{capitalised(explanation.summary)}.",
         evidence=tuple(sorted(_representative(events), key=BY_TIME)),
-        alternatives=tuple(explanation.alternatives),
+        alternatives=tuple(alternatives),
         decide="" if fit is Fit.CERTAIN else " ".join(checks),
         advice=_advice(case, explanation) if fit in _CONFIDENCE else (),
         fault=explanation.fault,

@@ -93,7 +93,7 @@ def test_lossy_node_with_stray_failure_is_not_diagnosed_as_blocked_group():
 def test_two_lossy_nodes_are_not_a_high_confidence_blocked_group():
     (finding,) = findings_of([*lossy_udp("db"), *lossy_udp("web")])
     assert finding.confidence == "medium"
-    assert [other.cause for other in finding.alternatives] == ["packet-loss"]
+    assert [other.cause for other in finding.alternatives] == ["udp-delayed", "packet-loss"]
 
 
 ACCUSES_AND_IS_SUSPECTED = [
@@ -108,11 +108,19 @@ def test_intermittently_reachable_node_is_diagnosed_as_packet_loss():
     assert (finding.cause, finding.nodes) == ("packet-loss", ("db",))
 
 
-@pytest.mark.parametrize("failures", [[], seen_by_all(46, "Failed", OLD)])
-def test_inbound_blocked_has_medium_confidence_without_the_log_of_the_node(failures):
-    """A node that is cut off from only these peers gets the same lines in their logs."""
-    (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *failures])
-    assert (finding.cause, finding.confidence) == ("inbound-blocked", "medium")
+@pytest.mark.parametrize(
+    ("membership", "confidence"),
+    [
+        ([], "low"),
+        ([*seen_by_all(46, "Failed", OLD), *seen_by_all(49, "Join", OLD)], "low"),
+        ([*seen_by_all(46, "Failed", OLD), *seen_by_all(90, "Join", OLD)], "medium"),
+    ],
+    ids=["never marked failed", "back at once", "stays failed"],
+)
+def test_inbound_block_needs_the_log_of_the_node_or_a_lasting_failure(membership, confidence):
+    """A node whose packets are late also accuses its peers, but it refutes their suspicions."""
+    (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *membership])
+    assert (finding.cause, finding.confidence) == ("inbound-blocked", confidence)
 
 
 @pytest.mark.parametrize(("size", "faulty"), [(3, 2), (4, 2), (5, 3), (7, 3), (12, 4)])

@@ -23,7 +23,8 @@ def test_single_finding_matches_injected_cause_and_node(incident):
     assert not any(log.skew for log in logs.logs)
     assert not [note for note in logs.notes if "wrapped" in note or "duplicated" in note]
     found = [(one.cause, one.nodes, one.confidence) for one in analyse(logs)]
-    confidence = {"leader-loss": "low", "cluster-wide": "medium"}.get(incident.cause, "high")
+    uncertain = {"leader-loss": "low", "cluster-wide": "medium", "udp-blocked": "medium"}
+    confidence = uncertain.get(incident.cause, "high")
     assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], confidence)])
 
 

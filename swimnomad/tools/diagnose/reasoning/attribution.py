@@ -127,6 +127,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     if not best.is_shown or (is_self_accused and rule.cause != "udp-blocked"):
         fit = min(fit, Fit.PLAUSIBLE)
     events += best.events
+    events += [trouble.late_exchange.event] if trouble.late_exchange else []
     return Explanation(rule.cause, (node,), fit, best.summary, events, best.fault, alternatives)
 
 

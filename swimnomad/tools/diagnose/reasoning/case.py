@@ -26,6 +26,7 @@ from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
 from swimnomad.tools.diagnose.reasoning.events import (
     BY_TIME,
+    Exchange,
     Leaderless,
     between,
     by_writer,
@@ -146,6 +147,11 @@ class PoolCase:
         return {*map(self.peer_of, named), *by_writer(self.of_kind(*_OF_SERVERS))}
 
     @cached_property
+    def info_writers(self) -> set[str]:
+        """The writers whose log level is known to show failed probes."""
+        return set(by_writer(self.of_kind(MessageKind.SUSPECT, *MEMBER_CHANGES)))
+
+    @cached_property
     def deaths(self) -> dict[str, list[tuple[float, float]]]:
         """The restarts without a shutdown, by node.
 
@@ -183,11 +189,24 @@ class PoolCase:
         errors = self.of_kind(MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED)
         return grouped((event for event in errors if has_id(event, "refused")), self.peer_of)
 
+    @cached_property
+    def exchanges(self) -> dict[str, list[Exchange]]:
+        """The lines that show each node in contact with a peer, sorted by time."""
+        exchanges: dict[str, list[Exchange]] = defaultdict(list)
+        for event in self.of_kind(MessageKind.STREAM, MessageKind.VOTE_REFUSED, MessageKind.JOINED):
+            writer, peer = event.writer, self.peer_of(event)
+            if peer != writer and peer in self.members:
+                exchanges[writer].append(Exchange(event.time, peer, event))
+                # A third node may have passed a join on, and `next_join` covers those.
+                if event.kind is not MessageKind.JOINED:
+                    exchanges[peer].append(Exchange(event.time, writer, event))
+        return exchanges
+
     def stopped(self, failures: Sequence[Symptom]) -> set[str]:
         """Return the targets of `failures` whose process has stopped and has not returned.
 
         The log of such a node ends before its peers confirm the failure, and no peer sees it
-        rejoin.
+        rejoin. A node that had marked all its accusers failed may only be on another side.
         """
         first = {failure.target: failure.time for failure in reversed(failures)}
         candidates = first.keys() & self.writers.keys()
@@ -201,9 +220,17 @@ class PoolCase:
             if marked is not None and not self.next_join(node, marked):
                 # With Serf, a running node logs every failure. Without, it may be quiet for long.
                 limit = max(first[node], marked - self.slack) if self.product.serf else first[node]
-                if all(log.last < limit for log in self.writers[node]):
+                is_silent = all(log.last < limit for log in self.writers[node])
+                witnesses = set(accusers(about(failures, node, *PROBE_FAILURES)))
+                if is_silent and not (witnesses and witnesses <= self._lost_by(node)):
                     stopped.add(node)
         return stopped
+
+    def _lost_by(self, node: str) -> set[str]:
+        """Return the peers that a node lists as failed when its log ends."""
+        changes = self.of_kind(*MEMBER_CHANGES)
+        latest = {event.subject: event.kind for event in changes if event.writer == node}
+        return {peer for peer, kind in latest.items() if kind is MessageKind.FAILED}
 
     def was_dead(self, node: str, time: float) -> bool:
         """Return whether a node's log shows that its process had died at about this time."""

@@ -29,8 +29,7 @@ A line that names no peer may concern any server.
 NETWORK_ERRORS = ("timeout", "refused", "no-route", "closed")
 """The catalog's errors that say no more than that a connection failed."""
 _SIDE_EFFECTS = (
-    "consul-member-failed", "leader-changed", "raft-newer-term", "rejoin-failed", "server-health",
-    "yamux-closed",
+    "consul-member-failed", "leader-changed", "rejoin-failed", "server-health", "yamux-closed",
 )  # fmt: skip
 """Entries for what else goes wrong while a node is out of reach."""
 

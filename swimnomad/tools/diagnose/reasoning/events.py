@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from operator import attrgetter
 from typing import NamedTuple, Protocol
 
@@ -56,6 +57,15 @@ def last_time(events: Iterable[LogEvent]) -> float:
 def has_id(event: LogEvent, *ids: str) -> bool:
     """Return whether the message, or the error that it quotes, is one of these catalog entries."""
     return any(entry is not None and entry.id in ids for entry in (event.entry, event.error))
+
+
+@dataclass
+class Exchange:
+    """A line that shows a node in contact with `peer`, so that it was neither down nor cut off."""
+
+    time: float
+    peer: str
+    event: LogEvent
 
 
 class Leaderless(NamedTuple):

@@ -24,7 +24,7 @@ RETRY_WITHIN = 60.0
 IN_FLIGHT = 2.0
 """Seconds around a change of leader in which lines may still describe the previous state."""
 ELECTED = (MessageKind.LEADER_WON, MessageKind.LEADER_SEEN)
-_RESIGNED = (MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST)
+RESIGNED = (MessageKind.STEPPED_DOWN, MessageKind.DEPOSED, MessageKind.LEADER_LOST)
 _WAITING = (MessageKind.ELECTION_FAILED, MessageKind.NO_LEADER, MessageKind.NO_PEERS)
 """Lines that show that a first election did not restore the leader."""
 
@@ -34,7 +34,7 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
     regions = regions_of(case)
     by_region: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.of_kind(
-        *ELECTED, *_RESIGNED, *_WAITING, MessageKind.ELECTION, MessageKind.OTHER
+        *ELECTED, *RESIGNED, *_WAITING, MessageKind.ELECTION, MessageKind.VOTE_REFUSED
     ):
         by_region[regions.get(event.writer, "")].append(event)
     periods = [period for events in by_region.values() for period in _History(case).read(events)]
@@ -56,7 +56,7 @@ class _History:
     def __init__(self, case: PoolCase) -> None:
         self._case = case
         self._resignations = by_writer(
-            case.of_kind(*_RESIGNED, MessageKind.STOPPING, MessageKind.STARTED)
+            case.of_kind(*RESIGNED, MessageKind.STOPPING, MessageKind.STARTED)
         )
         self._leader, self._elected_at = "", -math.inf
         self._periods: list[Leaderless] = []
@@ -89,7 +89,7 @@ class _History:
             self._pending = []
         if event.kind in ELECTED:
             self._on_election(event)
-        elif event.kind is not MessageKind.OTHER:
+        elif event.kind is not MessageKind.VOTE_REFUSED:
             self._on_complaint(event)
 
     def _on_election(self, event: LogEvent) -> None:
@@ -118,7 +118,12 @@ class _History:
         """Return whether the leader's own log shows that it still led after a peer's complaint."""
         resignations = self._resignations[self._leader]
         index = bisect_right(resignations, self._elected_at, key=BY_TIME)
-        until = resignations[index].time - IN_FLIGHT if index < len(resignations) else math.inf
+        ending = resignations[index] if index < len(resignations) else None
+        until = ending.time - IN_FLIGHT if ending else math.inf
+        # A leader that this very peer deposes later was in office until then.
+        is_deposed = ending and ending.kind is MessageKind.DEPOSED and complaint.time < until
+        if ending and is_deposed and self._case.peer_of(ending) == complaint.writer:
+            return True
         logs = self._case.writers.get(self._leader, ()) if self._leader != complaint.writer else ()
         return any(log.wrote_between(complaint.time, until) for log in logs)
 
@@ -145,7 +150,7 @@ class _History:
 
 def _former(case: PoolCase, events: Sequence[LogEvent]) -> str:
     for event in events:
-        if event.kind in _RESIGNED:
+        if event.kind in RESIGNED:
             return event.writer
         if event.kind is MessageKind.ELECTION and event.address:
             return case.peer_of(event)

@@ -40,17 +40,42 @@ def mark_starts_and_stops(case: PoolCase) -> None:
         symptoms = case.explain_node(node, start - case.slack, end + case.slack) + nearby
         case.mark_transient(symptom.event for symptom in symptoms if symptom.is_explained)
         stops.append(stop if end < math.inf else stop._replace(end=start))
-    # A member that fails after it has come back has a new problem.
-    failed, errors = case.open(MessageKind.FAILED), consequences(case, stops)
-    case.mark_transient(line for line in errors if not between(failed, line.time - 1, line.time))
+    unplanned = []
     for period in case.leaderless:
         if _is_first_election(case, period) or _is_handover(case, period, stops):
             case.mark_transient(period.events)
+        elif not period.is_local:
+            unplanned.append(period.start)
+    # A member that fails after it has come back has a new problem, and so has a deposed leader.
+    failed = case.open(MessageKind.FAILED)
+    case.mark_transient(
+        line
+        for line in consequences(case, stops)
+        if not between(failed, line.time - 1, line.time)
+        if not has_id(line, "leader-changed")
+        or all(abs(line.time - start) > QUIET_ENOUGH for start in unplanned)
+    )
 
 
 def contacts(case: PoolCase) -> dict[str, list[LogEvent]]:
     """Return the lines that show each writer in contact with a peer."""
-    return by_writer(event for event in case.of_kind(*_PROGRESS) if event.subject != event.writer)
+    alone = set(map(id, lone_joins(case)))
+    progress = (event for event in case.of_kind(*_PROGRESS) if id(event) not in alone)
+    return by_writer(event for event in progress if event.subject != event.writer)
+
+
+def lone_joins(case: PoolCase) -> Iterator[LogEvent]:
+    """Yield the successful joins that reached only the writer itself.
+
+    Serf logs each member that it learns of, and the writer itself at each start.
+    """
+    joins = by_writer(case.of_kind(MessageKind.JOINED))
+    for success in case.of_kind(MessageKind.JOIN_OK) if case.product.serf else ():
+        start = success.time - case.uptime(success)
+        learned = between(joins[success.writer], start, success.time + case.slack)
+        is_alone = {join.subject for join in learned} == {success.writer}
+        if is_alone and start > -math.inf and success.detail != "WAN":
+            yield success
 
 
 def _start_up_noise(case: PoolCase) -> Iterator[LogEvent]:

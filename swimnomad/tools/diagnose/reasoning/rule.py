@@ -54,6 +54,8 @@ class Rule(NamedTuple):
     is_harmless: bool = False
     needs_two_views: bool = False
     """Whether one node's log cannot tell this cause from others, so its confidence is low."""
+    lookalike: Cause = ""
+    """A cause that can write the same lines in every log. It is always given as an alternative."""
     may_merge: bool = False
     """Whether the fix lets a node join, which merges two clusters if it has formed its own."""
     is_probed: bool = False

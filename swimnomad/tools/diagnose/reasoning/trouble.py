@@ -15,7 +15,7 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import NodeLog
 from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, is_regular
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, bursts
+from swimnomad.tools.diagnose.reasoning.events import BY_TIME, Exchange, between, bursts
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     MOST,
@@ -28,7 +28,12 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     accusers,
     having,
 )
-from swimnomad.tools.diagnose.reasoning.wording import at_logs_end, lasting_each, node_text
+from swimnomad.tools.diagnose.reasoning.wording import (
+    at_logs_end,
+    in_contact_again,
+    lasting_each,
+    node_text,
+)
 
 _SUPPRESSED = re.compile(r"\((\d{1,9}) more since the last such line\)")
 """The suffix with which swimnomad's agent counts repeated warnings."""
@@ -131,11 +136,23 @@ class Trouble:
         for burst in self._absences():
             start = burst[0].time - case.interval
             end = self._return_after(burst[0].time)
+            if end is None and self.late_exchange:
+                end = self.late_exchange.time
             if having(burst, Sign.FAILED) or (end is not None and end < burst[-1].time + case.gap):
                 outages.append(Downtime(start, end))
             else:  # The suspicion was refuted, which only the node itself logs.
                 outages.append(Downtime(start, burst[-1].time + case.interval))
         return outages
+
+    @cached_property
+    def late_exchange(self) -> Exchange | None:
+        """The first contact with a peer after the node was marked failed, if it never rejoined."""
+        absence = self.inbound(Sign.SUSPECT, Sign.UNANSWERED, Sign.FAILED)
+        failures = self.inbound(Sign.FAILED)
+        if not failures or self._return_after(self._absences()[-1][0].time) is not None:
+            return None
+        exchanges = self.case.exchanges[self.node]
+        return next(iter(between(exchanges, absence[-1].time + self.case.slack, math.inf)), None)
 
     def _absences(self) -> list[list[Symptom]]:
         """Group the failed probes and failure events by the outage that they belong to."""
@@ -188,14 +205,18 @@ class Trouble:
 
     @property
     def absence(self) -> str:
-        """A clause that says for how long the node has been gone; empty if it came back."""
+        """A clause that says for how long the node has been gone; empty if it rejoined."""
+        if exchange := self.late_exchange:
+            contact = in_contact_again(self.case, exchange, self.outages[-1].start)
+            return f" and did not rejoin, although it was {contact}"
         if not self.is_gone:
             return ""
         return f" and was not back {at_logs_end(self.case, self.outages[-1].start)}"
 
     def describe_outages(self, outages: Sequence[tuple[float, float | None]]) -> str:
         """Return a clause that says how often and for how long the node stopped responding."""
-        lengths = [end - start for start, end in outages if end is not None]
+        ended = outages[:-1] if self.late_exchange else outages
+        lengths = [end - start for start, end in ended if end is not None]
         clause = f"{self.name} stopped responding"
         clause += f" {times(len(outages))}" if len(outages) > 1 else ""
         clause += lasting_each(self.case, lengths) if lengths else ""
@@ -264,7 +285,14 @@ class Trouble:
         rebuttals = [reply for reply in rebuttals if not _is_near(ends, reply.time, slack)]
         first = {probe.target: probe.time for probe in reversed(self.outbound(Sign.SUSPECT))}
         if not first:
-            return rebuttals
+            # Its log would have the failed probes, so it only passed on the claims of another node.
+            if self.log is not None and self.node in self.case.info_writers:
+                return []
+            # A node that was cut off spreads its suspicions once it can, which may be long before
+            # it rejoins. Only those that arrive before it is marked failed are known to be fresh.
+            failures = self.inbound(Sign.FAILED)
+            is_fresh = not failures or any(reply.time < failures[0].time for reply in rebuttals)
+            return rebuttals if is_fresh else []
         # The node's clock may be off, so the start of the outage is a second reference.
         early = self.outages[0].start + self.case.gap / 2 if self.outages else -math.inf
         return [
@@ -272,6 +300,22 @@ class Trouble:
             for reply in rebuttals
             if reply.time <= early or abs(reply.time - first.get(reply.target, -math.inf)) <= slack
         ]
+
+    @property
+    def has_log_of_accused(self) -> bool:
+        """Whether some log would show that a suspicion of this node reached the suspect."""
+        return any(probe.target in self.case.writers for probe in self.outbound(Sign.SUSPECT))
+
+    @property
+    def stayed_failed(self) -> bool:
+        """Whether the node was marked failed for longer than a late refutation would take."""
+        case = self.case
+        failures = self.inbound(Sign.FAILED)
+        return any(
+            (end or case.logs.end) - marks[0].time >= case.gap
+            for start, end in self.outages
+            if (marks := between(failures, start, end or math.inf))
+        )
 
     @cached_property
     def was_fetched(self) -> bool:

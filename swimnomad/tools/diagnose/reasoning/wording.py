@@ -9,6 +9,7 @@ from string import Formatter
 
 from swimnomad.base.prose import NAMES_SHOWN_MAX, listed
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import Exchange
 
 _UNNAMED = "the writer of "
 
@@ -77,6 +78,12 @@ def at_logs_end(case: PoolCase, start: float) -> str:
     """Return `when the logs end, 9 min later`, for an episode that has no end in the logs."""
     text = _duration(case, case.logs.end - start, round)
     return f"when the logs end, {text} later" if text else "when the logs end"
+
+
+def in_contact_again(case: PoolCase, exchange: Exchange, start: float) -> str:
+    """Return `in contact with n2 again 90 s later`, for a fault that began at `start`."""
+    text = _duration(case, exchange.time - start, round)
+    return f"in contact with {node_text(case, exchange.peer)} again{text and f' {text} later'}"
 
 
 def _duration(case: PoolCase, seconds: float, rounded: Callable[[float], int]) -> str:

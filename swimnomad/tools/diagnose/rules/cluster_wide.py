@@ -153,7 +153,7 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     beat = [probe.time for probe in failures if probe.accuser == failures[0].accuser]
     is_total = rate > BLOCKED_RATE and is_regular(beat)
     if is_total and len(suspicions) < STRAY * len(failures):
-        summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
+        summary = f"{happened} over UDP but not over TCP, so UDP is blocked or late everywhere"
         return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
     is_outage = len(suspicions) >= MOST * len(failures)
     # Nothing is refuted while the network is down.
@@ -162,7 +162,7 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     is_outage &= len(windows) > 1 or len(during) < STRAY * len(suspicions)
     is_udp_only = not suspicions and case.product.packets == "udp"
     fault = InferredFault(intervals, 1.0 if is_outage else _loss_for(rate), is_udp_only)
-    verb = "failed" if is_outage else "loses packets"
+    verb = "failed" if is_outage else "loses or delays packets"
     summary = (
         f"{happened}, and no node stands out, so the network {verb} everywhere, or at several nodes"
     )

@@ -86,6 +86,11 @@ def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
     if kills := [kill for kill in kills if abs(kill.time - trouble.start) <= case.gap]:
         return Assessment(Fit.CERTAIN, f"{happened}; its host ran out of memory", fault, kills)
     if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
+        # The log of a process that hangs ends too, but its host still accepts connections.
+        is_down = any("dial " in error.event.detail for error in trouble.inbound(Sign.UNREACHABLE))
+        if not trouble.is_refused and (trouble.is_hung or not (case.has_tcp_pings or is_down)):
+            summary = f"{happened}; its own log ends when it stopped, so it crashed or hangs"
+            return Assessment(Fit.PLAUSIBLE, summary, fault)
         # A healthy node's log may be quiet too, so one peer's word is not enough.
         witnesses = {symptom.event.log for symptom in trouble.inbound(Sign.SUSPECT, Sign.FAILED)}
         # Without Serf, a node that is cut off may log nothing after its last failed probe.

@@ -38,8 +38,10 @@ def judge(trouble: Trouble) -> Assessment | None:
     if len(accused) > 1:
         # A connection that was accepted shows that the node receives.
         receives = len(trouble.outbound(Sign.UNANSWERED)) >= MOST * len(accused)
-        if receives or suspicions:
+        if receives or (suspicions and trouble.has_log_of_accused):
             return None
+        if suspicions:
+            return Assessment(Fit.POSSIBLE, f"{name} and its peers suspected each other", fault)
         summary = (
             f"{name} got no acks from {nodes_text(case, accused)}, and no other log confirms that"
         )
@@ -62,6 +64,11 @@ def _judge_accusations(trouble: Trouble, fault: InferredFault, *, has_refuted: b
     heard, is_reached = trouble.heard_accusations, trouble.is_reached_at_times
     victims = nodes_text(trouble.case, targets(trouble.outbound(Sign.SUSPECT)) or targets(heard))
     summary = f"{trouble.name} accused {victims}, which refuted the suspicion; "
+    if trouble.log is None and not trouble.stayed_failed:
+        summary += "without its log, nothing shows whether packets to it were blocked, lost or late"
+        return Assessment(
+            Fit.PLAUSIBLE if is_reached else Fit.LIKELY, summary, fault, is_shown=False
+        )
     if has_refuted or is_reached:
         summary += "it can send, but inbound traffic was blocked at least for a while"
     else:

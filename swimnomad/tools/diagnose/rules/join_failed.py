@@ -17,7 +17,7 @@ from swimnomad.tools.diagnose.model import DEPARTURES, FAILED_PROBES, LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.events import BY_TIME, between, by_writer, has_id, last_time
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts
+from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH, contacts, lone_joins
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import fill_template, lasting, nodes_text
@@ -26,6 +26,11 @@ _OF_MEMBERS = (*FAILED_PROBES, *DEPARTURES, MessageKind.REFUTED, MessageKind.REC
 """Messages that only a node with peers writes."""
 _PROBE = "On that node, `swimnomad probe --config FILE` tests each step of the join."
 _REASONS = {
+    "itself": (
+        "the only address that answered was its own, so it joined only itself and stopped retrying",
+        "Join it to a running member, or restart it. Remove its own address from {join}, so that it"
+        " keeps trying until a peer answers.",
+    ),
     "dns": (
         "{seeds} could not be resolved",
         "Check the name in {join}, and that the DNS server answers. On Kubernetes, the name needs a"
@@ -63,7 +68,23 @@ def _failed_joins(case: PoolCase) -> list[LogEvent]:
     """Return the failed attempts in order. dskit's fast join counts only if it was fatal."""
     fast = (line for line in case.open(MessageKind.OTHER) if has_id(line, "dskit-fast-join-failed"))
     fatal = (line for lines in by_writer(fast).values() if lines[-1].is_fatal for line in lines)
-    return sorted([*case.open(MessageKind.JOIN_FAILED), *fatal], key=BY_TIME)
+    # The first node of a cluster also joins only itself, and its peers join it later.
+    in_contact = contacts(case)
+    alone = (
+        line
+        for line in lone_joins(case)
+        if _expects_peers(case, line.writer) and case.logs.end - line.time >= QUIET_ENOUGH
+        if not between(in_contact[line.writer], line.time, inf)
+    )
+    return sorted([*case.open(MessageKind.JOIN_FAILED), *fatal, *alone], key=BY_TIME)
+
+
+def _expects_peers(case: PoolCase, node: str) -> bool:
+    """Return whether a node has had a peer or has several join addresses, unlike a single node."""
+    joins = (line for line in case.of_kind(MessageKind.JOINED) if line.writer != line.subject)
+    attempts = (line for line in case.of_kind(MessageKind.JOINING) if line.writer == node)
+    has_seeds = any(re.search("[ ,]", attempt.detail) for attempt in attempts)
+    return has_seeds or any(node in (join.writer, join.subject) for join in joins)
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -99,6 +120,8 @@ def _seed(event: LogEvent) -> str:
 
 
 def _reason(case: PoolCase, event: LogEvent) -> str:
+    if event.kind is MessageKind.JOIN_OK:
+        return "itself"
     if has_id(event, "resolve-failed"):
         return "dns"
     error = event.error.id if event.error else ""
@@ -120,8 +143,8 @@ def _explanation(
     )
     summary += ": " if is_lasting else ", but did so later: "
     summary += text.format(seeds=seeds, purpose=_purpose(case, matching[0]))
-    # One refusal is normal while a cluster starts, but a wrong port never starts to work.
-    is_repeated = seconds >= QUIET_ENOUGH or reason == "port"
+    # One refusal is normal while a cluster starts, but these two faults do not end by themselves.
+    is_repeated = seconds >= QUIET_ENOUGH or reason in ("port", "itself")
     fit = Fit.CERTAIN if is_repeated and is_lasting else Fit.LIKELY
     if not reason:
         fit = Fit.PLAUSIBLE

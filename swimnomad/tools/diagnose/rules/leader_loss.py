@@ -2,20 +2,69 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 from swimnomad.base.prose import times
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.events import between, by_writer
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
+from swimnomad.tools.diagnose.reasoning.leadership import IN_FLIGHT, RESIGNED
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
 from swimnomad.tools.diagnose.reasoning.restarts import stop_before
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
-from swimnomad.tools.diagnose.reasoning.wording import node_text
+from swimnomad.tools.diagnose.reasoning.wording import fill_template, node_text, nodes_text
 
 _MISSED_HEARTBEATS = (MessageKind.ELECTION, MessageKind.STEPPED_DOWN)
+_DEPOSED_ADVICE = (
+    "A server that hears from no leader starts an election, which raises its term. That also"
+    " happens while it leaves, once it has been removed from Raft.",
+    "Restart servers without a graceful leave, so that they stay in Raft. If they did not leave,"
+    " find out why they lost contact with the leader.",
+)
+_DEPOSED_CHECK = "search the log of {node} for an election before that, or for another leader"
+
+
+def search_deposed(case: PoolCase) -> Iterator[Explanation]:
+    """Yield one explanation for the elections that began when the leader met a newer term."""
+    periods = [
+        period
+        for period in case.open_periods()
+        if not period.is_local and period.events[0].kind is MessageKind.DEPOSED
+        if not period.is_ongoing and period.events[0].address
+    ]
+    if not periods:
+        return
+    lines = [period.events[0] for period in periods]
+    nodes = list(dict.fromkeys(map(case.peer_of, lines)))
+    summary = (
+        f"{nodes_text(case, list(by_writer(lines)))} stepped down {times(len(periods))}, because"
+        f" {nodes_text(case, nodes)} had a newer Raft term"
+    )
+    # Without a lost election, the server may as well come from another cluster.
+    campaigns = [_lost_election_before(case, line) for line in lines]
+    summary += ", from an election that the other servers ignored" if all(campaigns) else ""
+    fit = Fit.CERTAIN if all(campaigns) else Fit.PLAUSIBLE
+    events = [*(event for period in periods for event in period.events), *filter(None, campaigns)]
+    fault = InferredFault(tuple((period.start, period.end) for period in periods))
+    check = fill_template(case, _DEPOSED_CHECK, nodes)
+    yield Explanation("leader-loss", nodes, fit, summary, events, fault, (), _DEPOSED_ADVICE, check)
+
+
+def _lost_election_before(case: PoolCase, deposal: LogEvent) -> LogEvent | None:
+    """Return a line that shows that the other server was a candidate during the leader's term."""
+    wins = between(case.of_kind(MessageKind.LEADER_WON), -math.inf, deposal.time)
+    if not wins or wins[-1].writer != deposal.writer:
+        return None
+    server, kinds = case.peer_of(deposal), (MessageKind.ELECTION, MessageKind.VOTE_REFUSED)
+    for line in reversed(between(case.of_kind(*kinds), wins[-1].time + IN_FLIGHT, deposal.time)):
+        if server == (line.writer if line.kind is MessageKind.ELECTION else case.peer_of(line)):
+            return line
+    return None
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -23,8 +72,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     periods = [
         period
         for period in case.open_periods()
-        if not period.is_local
-        and period.having(MessageKind.ELECTION, MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST)
+        if not period.is_local and period.having(MessageKind.ELECTION, *RESIGNED)
     ]
     # A single line needs no finding: it is listed with its meaning among the unexplained lines.
     events = [event for period in periods for event in period.events]
@@ -63,7 +111,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 RULE = Rule(
     cause="leader-loss",
     order=92,
-    searches=((SearchStage.OUTAGES, search),),
+    searches=((SearchStage.OUTAGES, search_deposed), (SearchStage.OUTAGES, search)),
     advice=(
         "Look for short stalls on the servers: CPU throttling, garbage collection, swapping and"
         " packet loss. Raft notices them long before gossip does. A slow disk alone delays writes,"

@@ -14,7 +14,7 @@ from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.consequences import NETWORK_ERRORS, TIMEOUT_MAX
 from swimnomad.tools.diagnose.reasoning.events import Leaderless, between, by_writer, has_id
 from swimnomad.tools.diagnose.reasoning.explanation import Explanation, Fit
-from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RETRY_WITHIN
+from swimnomad.tools.diagnose.reasoning.leadership import ELECTED, RESIGNED, RETRY_WITHIN
 from swimnomad.tools.diagnose.reasoning.planned import QUIET_ENOUGH
 from swimnomad.tools.diagnose.reasoning.restarts import stop_before
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
@@ -170,7 +170,7 @@ def _is_stuck(period: Leaderless) -> bool:
     is_waiting = period.having(
         MessageKind.NO_LEADER, MessageKind.NO_PEERS, MessageKind.ELECTION_FAILED
     )
-    if period.is_ongoing and period.having(MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST):
+    if period.is_ongoing and period.having(*RESIGNED):
         return period.duration >= QUIET_ENOUGH
     is_unseen = not period.elected and not period.having(
         MessageKind.ELECTION, MessageKind.STEPPED_DOWN

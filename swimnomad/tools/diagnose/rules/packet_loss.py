@@ -63,7 +63,7 @@ def search_groups(case: PoolCase) -> Iterator[Explanation]:
         summary = (
             f"{plural(len(burst), 'probe')} between {nodes_text(case, split.small)} and the other"
             f" nodes failed{lasting_between(case, start, end)}, while other messages got through;"
-            " the path between these groups loses packets in one direction or both"
+            " the path between these groups loses or delays packets"
         )
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
@@ -90,7 +90,7 @@ def search_sends(case: PoolCase) -> Iterator[Explanation]:
         summary = (
             f"{plural(count, 'packet')} to or from {node_text(case, node)} timed out"
             f"{lasting_between(case, start, end)} while most probes succeeded, so its link loses"
-            " packets"
+            " or delays packets"
         )
         fit = Fit.LIKELY if len(accusers(burst)) > 1 else Fit.PLAUSIBLE
         if min(len(accusers(burst)), len(targets(burst))) >= SEVERAL:

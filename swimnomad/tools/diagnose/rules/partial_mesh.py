@@ -110,8 +110,11 @@ def _explain(
     # A TCP ping that is under way when the paths return succeeds too, so the end does not count.
     passed = (line for line in having(window, Sign.TCP_ONLY) if line.time < end - case.slack)
     is_leaky = any(_crosses(line, index) for line in passed)
-    others = [Alternative("packet-loss", tuple(nodes))] if is_leaky else []
-    return Explanation(cause, nodes, Fit.CERTAIN, summary, events_of(symptoms), fault, others)
+    # A node without a log seems to reach all groups only because its own failures are missing.
+    is_guess = is_relayed and case.writers.keys().isdisjoint(bridges)
+    others = [Alternative("packet-loss", tuple(nodes))] if is_leaky or is_guess else []
+    fit = Fit.PLAUSIBLE if is_guess else Fit.CERTAIN
+    return Explanation(cause, nodes, fit, summary, events_of(symptoms), fault, others)
 
 
 def _crosses(probe: Symptom, index: Mapping[str, int]) -> bool:

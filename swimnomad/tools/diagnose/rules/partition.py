@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from statistics import median
 
 from swimnomad.base.prose import plural, times
@@ -18,7 +19,14 @@ from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import FAILED_PROBES
 from swimnomad.tools.diagnose.reasoning.case import PoolCase
-from swimnomad.tools.diagnose.reasoning.events import between, bursts, by_writer, last_time
+from swimnomad.tools.diagnose.reasoning.events import (
+    BY_TIME,
+    Exchange,
+    between,
+    bursts,
+    by_writer,
+    last_time,
+)
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Explanation, Fit
 from swimnomad.tools.diagnose.reasoning.impact import RING_LAG
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
@@ -36,6 +44,7 @@ from swimnomad.tools.diagnose.reasoning.trouble import PASSES_MAX, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import (
     at_logs_end,
     fill_template,
+    in_contact_again,
     lasting,
     lasting_between,
     lasting_each,
@@ -136,13 +145,25 @@ def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanati
     later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
     symptoms += (symptom for symptom in _crossing(later[1:], side) if symptom.target not in down)
     case.explain_with_aftermath(symptoms)
+    outcome, events, ended = _outcome(case, side, start, healed), events_of(symptoms), healed
+    if healed is None and (exchange := _exchange_across(case, side, window[-1].time)):
+        contact = in_contact_again(case, exchange, start)
+        outcome = f"The sides did not merge, although the smaller one was {contact}"
+        events, ended = [*events, exchange.event], exchange.time
     summary = (
         f"The network split{lasting(case, (healed or start) - start)}, separating"
         f" {nodes_text(case, small)} from the other {plural(len(large), 'node')}; {reason}."
-        f" {_outcome(case, side, start, healed)}"
+        f" {outcome}"
     )
-    fault = InferredFault(((start - case.interval, healed),), sides=(tuple(small), tuple(large)))
-    return Explanation("partition", small, fit, summary, events_of(symptoms), fault, alternatives)
+    fault = InferredFault(((start - case.interval, ended),), sides=(tuple(small), tuple(large)))
+    return Explanation("partition", small, fit, summary, events, fault, alternatives)
+
+
+def _exchange_across(case: PoolCase, side: set[str], after: float) -> Exchange | None:
+    """Return the first contact between the two sides after a time."""
+    later = (between(case.exchanges[node], after + case.slack, math.inf) for node in side)
+    crossing = (exchange for exchange in chain(*later) if exchange.peer not in side)
+    return min(crossing, key=BY_TIME, default=None)
 
 
 def _crossing(symptoms: Sequence[Symptom], side: set[str]) -> list[Symptom]:
@@ -263,7 +284,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
     # Peers stop probing a node once it is marked failed, so the symptoms end before the fault.
-    duration = "" if trouble.is_gone else lasting_between(case, trouble.start, trouble.end)
+    duration = "" if trouble.absence else lasting_between(case, trouble.start, trouble.end)
     if len(lengths := list(_spells(trouble))) > 1:
         duration = f" about {times(len(lengths))}{lasting_each(case, lengths)} each"
     summary = f"{name} was cut off from the network{duration}{trouble.absence}"
@@ -271,16 +292,19 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     if accused and suspicions:
         is_clear = len(suspicions) > 1 and len(accused) > 1
-        is_clear &= bool(trouble.inbound(Sign.FAILED))
-        summary += "; it and its peers suspected each other, and neither heard the other"
+        is_clear &= bool(trouble.inbound(Sign.FAILED)) and trouble.has_log_of_accused
+        # A long delay also gives a series of brief outages, each ended by a late refutation.
+        is_clear &= len(lengths) <= 1 or max(lengths) >= case.gap
+        summary += "; it and its peers suspected each other"
+        summary += ", and neither heard the other" if trouble.has_log_of_accused else ""
         return Assessment(
             Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault, is_shown=is_clear
         )
     # Peers that accept its connections can be reached.
     if len(accused) > 1 and len(trouble.outbound(Sign.UNANSWERED)) < MOST * len(accused):
         return Assessment(Fit.PLAUSIBLE, summary, fault)
-    if trouble.log is None and trouble.backlash:
-        summary += "; when it came back, it had suspected its peers too"
+    if trouble.log is None and (trouble.backlash or trouble.outbound(Sign.REFUTED)):
+        summary += "; it suspected its peers too, but only its log shows which direction failed"
         return Assessment(Fit.LIKELY, summary, fault, is_shown=False)
     if trouble.log is None and trouble.was_fetched:
         return Assessment(Fit.LIKELY, f"{summary}; it was back once a peer reconnected", fault)

@@ -1,7 +1,7 @@
-"""UDP is blocked, but TCP passes.
+"""UDP is blocked or late, but TCP passes.
 
 Every probe across the block succeeds only over TCP. Peers name the blocked node, and it names all
-of them.
+of them. memberlist ignores a late ack without logging it, so a delay writes the same lines.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         summary = (
             f"{plural(len(burst), 'probe')} from {nodes_text(case, split.small)} to the other nodes"
             f" and back succeeded only over TCP{lasting_between(case, start, end)}, so UDP is"
-            " blocked between these groups"
+            " blocked or late between these groups"
         )
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
@@ -90,7 +90,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     duration = lasting_between(trouble.case, trouble.start, trouble.end)
     summary = (
         f"{plural(len(tcp_only), 'probe')} between {name} and {others}"
-        f" succeeded only over TCP{duration}, so UDP is blocked"
+        f" succeeded only over TCP{duration}, so UDP is blocked or late"
     )
     fault = InferredFault(intervals=trouble.periods)
     # At debug level, lost pings that indirect probes made up for show that some UDP passes.
@@ -113,7 +113,15 @@ RULE = Rule(
         " network policies and published container ports.",
         "If a container was restarted behind NAT, remove its stale entries with"
         " `conntrack -D -p udp`.",
+        "If UDP does arrive, look for what delays it, such as traffic shaping or a tunnel.",
     ),
+    lookalike="udp-delayed",
     is_probed=True,
     check="run `tcpdump -n udp` on {node} and see whether gossip both arrives and leaves",
+)
+DELAYED = Rule(
+    cause="udp-delayed",
+    order=41,
+    advice=(),
+    check="see in that capture whether the acks arrive, but later than a probe interval",
 )

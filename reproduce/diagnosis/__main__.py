@@ -14,7 +14,7 @@ from reproduce.diagnosis.fresh import TRIALS, grade
 from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.recorded import MIXED, recorded_incidents, single_logs
 from reproduce.diagnosis.scoring import Diagnosed, Incident, calibration, diagnose, summary
-from reproduce.diagnosis.varied import varied
+from reproduce.diagnosis.varied import VIEWS, varied
 from reproduce.effort import Effort, jobs_default
 
 
@@ -22,8 +22,19 @@ def _diagnose_seed(seed: int) -> Diagnosed:
     return diagnose(simulate(seed))
 
 
-def _diagnose_varied(seed: int) -> Diagnosed:
-    return diagnose(varied(seed))
+def _diagnose_varied(seed: int) -> dict[str, list[Diagnosed]]:
+    return {view: list(map(diagnose, incidents)) for view, incidents in varied(seed).items()}
+
+
+def _calibrate(seeds: range, jobs: int) -> bool:
+    """Print a table for each view of the incidents, and return whether all meet the targets."""
+    results, are_met = Effort(jobs=jobs).spread(_diagnose_varied, seeds), True
+    for view in VIEWS:
+        diagnosed = [part for result in results for part in result[view]]
+        table, is_met = calibration(diagnosed)
+        print(f"{len(diagnosed):,} diagnoses, {view}:\n\n{table}\n")
+        are_met &= is_met
+    return are_met
 
 
 def _stored() -> list[Incident]:
@@ -78,8 +89,7 @@ def main() -> None:
         _print(Effort(jobs=given.jobs).spread(_diagnose_seed, seeds))
     elif given.command == "calibration":
         seeds = range(given.seed, given.seed + given.incidents)
-        table, is_met = calibration(Effort(jobs=given.jobs).spread(_diagnose_varied, seeds))
-        print(table)
+        is_met = _calibrate(seeds, given.jobs)
         parser.exit(0 if is_met else 1, "" if is_met else "a confidence level misses its target\n")
     elif given.command == "consul":
         with tempfile.TemporaryDirectory() as scratch:

@@ -232,10 +232,5 @@ def simulate(seed: int, size_max: int = SIZE_MAX) -> Incident:
     trial.wait(15, 40)
     title = f"seed {seed}, {trial.size} nodes, {trial.cluster.product.name}"
     texts = trial.collect()
-
-    def known_as(node: str) -> str:
-        """Return the member name, or the address if that is all that the logs show."""
-        is_named = any(f"{node}.global" in text for text in texts.values())
-        return f"{node}.global" if is_named else trial.cluster.host(node).address.host
-
-    return Incident(title, cause, tuple(map(known_as, nodes)), texts)
+    addresses = {f"{node}.global": trial.cluster.host(node).address.host for node in nodes}
+    return Incident(title, cause, tuple(addresses), texts, addresses).with_logs(texts)

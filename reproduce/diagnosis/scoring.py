@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
@@ -31,6 +31,17 @@ class Incident(NamedTuple):
     cause: str
     nodes: tuple[str, ...]
     texts: Mapping[str, str]
+    addresses: Mapping[str, str] = {}
+    """The IP addresses of the nodes at fault, for those whose name may be in no log."""
+
+    def with_logs(self, paths: Iterable[str]) -> Incident:
+        """Return the incident with only these logs. A node that they do not name is its address."""
+        texts = {path: self.texts[path] for path in paths}
+        nodes = (
+            node if any(node in text for text in texts.values()) else self.addresses.get(node, node)
+            for node in self.nodes
+        )
+        return self._replace(nodes=tuple(nodes), texts=texts)
 
 
 class Diagnosed(NamedTuple):
@@ -46,8 +57,13 @@ class Diagnosed(NamedTuple):
         """Return whether a finding has the right cause and nodes.
 
         Without some logs, not every node of a side can be known, so a subset of it counts.
-        Several crashes are one finding each.
+        Several crashes are one finding each. No log shows a delay of UDP, so a finding counts for
+        that cause if it says "blocked or late", or "loses or delays".
         """
+        if self.cause == "udp-delayed":
+            is_named = any(other.cause == self.cause for other in finding.alternatives)
+            is_covered = is_named or finding.cause in ("packet-loss", "cluster-wide")
+            return is_covered and set(finding.nodes) == set(self.nodes)
         if self.cause == finding.cause and self.cause in ("partition", "crash"):
             return set() < set(finding.nodes) <= set(self.nodes)
         return finding.cause == self.cause and set(finding.nodes) == set(self.nodes)

@@ -11,7 +11,7 @@ import pytest
 
 from bench.diagnose import week_of_pauses
 from reproduce.diagnosis import scoring
-from reproduce.diagnosis.varied import logs_of, varied
+from reproduce.diagnosis.varied import VIEWS, logs_of, varied
 from swimnomad.cli.simulate.diagnose_output import echo_diagnosis
 from swimnomad.tools.diagnose.descriptions import origin, without_findings
 from swimnomad.tools.diagnose.diagnosis import diagnose
@@ -139,8 +139,11 @@ def test_work_grows_linearly_with_the_number_of_pauses():
 
 @pytest.mark.long
 def test_confidence_levels_meet_their_targets():
-    table, is_met = scoring.calibration([scoring.diagnose(varied(seed)) for seed in range(400)])
-    assert is_met, table
+    incidents = [varied(seed) for seed in range(400)]
+    for view in VIEWS:
+        results = [scoring.diagnose(part) for parts in incidents for part in parts[view]]
+        table, is_met = scoring.calibration(results)
+        assert is_met, f"{view}:\n{table}"
 
 
 ELECTION = "[WARN] raft: Election timeout reached, restarting election"

@@ -9,8 +9,6 @@ gossip. They are written to a temporary directory and deleted afterwards. Times 
 the files in the page cache. On a terminal, the command draws its progress bar.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

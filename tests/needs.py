@@ -4,8 +4,6 @@ A test with a missing requirement is skipped, with the reason. With `--stage`, w
 fails instead.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sysconfig

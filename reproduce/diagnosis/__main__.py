@@ -1,7 +1,5 @@
 """Diagnose incidents with known causes, and print the totals and the confusion matrix."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A simulated cluster of Serf agents that log, and whose nodes can be misconfigured."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from functools import partial

@@ -1,7 +1,5 @@
 """Fresh incidents on real Consul: three servers and three clients, each on its own host."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Incidents on real programs that are not one clean fault, to see what `diagnose` gets wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Random incidents with a known cause, and the logs that an operator would collect afterwards."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Incidents recorded on real clusters: an archive of logs each, and `truth.json` for all."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Compares diagnoses with the known causes, and formats the result."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Incidents that vary in product, size, onset, severity and duration, to calibrate confidence."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from typing import cast

@@ -1,7 +1,5 @@
 """Images, and clusters of real programs, in the Kubernetes of `scripts/with_kubernetes.sh`."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

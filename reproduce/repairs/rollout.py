@@ -1,7 +1,5 @@
 """A rolling restart that `--safe-to-stop` paces, while `diagnose` watches."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from itertools import permutations
 from typing import Any

@@ -1,7 +1,5 @@
 """Scenarios and faults on the cluster of `cluster up`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

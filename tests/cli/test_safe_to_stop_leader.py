@@ -1,7 +1,5 @@
 """`--safe-to-stop` for a leader, whose followers must reach each other."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

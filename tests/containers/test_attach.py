@@ -1,7 +1,5 @@
 """`--attach` on Compose projects: faults, their removal, and the helper containers."""
 
-from __future__ import annotations
-
 import json
 import signal
 

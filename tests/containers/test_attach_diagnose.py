@@ -1,7 +1,5 @@
 """`diagnose --attach` after a drill."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,13 +1,15 @@
 """`swimnomad cluster`: manage a cluster of real or simulated agents on this machine."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Mapping, Sequence
 
 import click
 from click.core import ParameterSource
+lazy import httpx
+lazy import trio
+lazy from rich.text import Text
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
@@ -26,20 +28,29 @@ from swimnomad.cli.common.options import (
     print_answers,
 )
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    import httpx
-    import trio
-    from rich.text import Text
-
-    from swimnomad.cli.common.client import Answers
-    from swimnomad.clusters.attached_node import AttachedNode
-    from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.places.local.base import LocalPlace, NodeStatus
-    from swimnomad.live.cluster.spec import ClusterSpec
-    from swimnomad.live.cluster.stored import StoredCluster
+lazy from swimnomad.cli.agents.cluster_flags import SHORTHANDS_WITH_DEFAULT, UpFlags
+lazy from swimnomad.cli.agents.cluster_simulated import (
+    echo_lag,
+    echo_ports,
+    echo_simulator,
+    warn_of_lag,
+)
+lazy from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
+lazy from swimnomad.cli.common.client import Answers
+lazy from swimnomad.cli.common.interrupts import cancelled_by_signals
+lazy from swimnomad.cli.common.output import echo_line, echo_table, styled
+lazy from swimnomad.clusters.api import open_client
+lazy from swimnomad.clusters.attached_node import AttachedNode
+lazy from swimnomad.clusters.cluster import RunningCluster, bind
+lazy from swimnomad.clusters.places.local.base import LocalPlace, NodeStatus
+lazy from swimnomad.clusters.places.local.opening import place_of
+lazy from swimnomad.clusters.places.local.simulated import SimulatedPlace
+lazy from swimnomad.live.cluster import registry as clusters
+lazy from swimnomad.live.cluster.registry import base_of, register, size_of
+lazy from swimnomad.live.cluster.spec import ClusterSpec
+lazy from swimnomad.live.cluster.state import Role
+lazy from swimnomad.live.cluster.stored import StoredCluster
+lazy from swimnomad.protocol.swim.config import PROFILES
 
 NODES_MAX = {"live": 250, "sim": 10_000}
 ROWS_MAX = 20
@@ -66,8 +77,6 @@ for subcommand in cluster_nodes.COMMANDS:
 
 @option_reader
 def _check_profile(name: str) -> str:
-    from swimnomad.protocol.swim.config import PROFILES
-
     if name not in PROFILES:
         raise click.BadParameter(f"expected one of {', '.join(PROFILES)}, got {name!r}")
     return name
@@ -181,10 +190,6 @@ def up(*, detach: bool, **given: Any) -> int:  # noqa: ANN401
     Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
     free address range with --base, such as 127.0.1.1.
     """
-    import trio
-
-    from swimnomad.cli.agents.cluster_flags import SHORTHANDS_WITH_DEFAULT, UpFlags
-
     for name in SHORTHANDS_WITH_DEFAULT:
         if click.get_current_context().get_parameter_source(name) is ParameterSource.DEFAULT:
             given[name] = None
@@ -228,8 +233,6 @@ def status(
     With --safe-to-stop, every voter is asked, and the exit status is 0 if it is safe to stop the
     node, and 1 if that is unsafe or unknown. Use it to pace a rolling restart.
     """
-    from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
-
     if stopping is not None:
         check_safe_to_stop(cluster, stopping, wait or 0.0, link_check, as_json=as_json)
     elif wait is not None or link_check is not None:
@@ -242,11 +245,6 @@ def status(
 
 def _process_status(cluster: RunningCluster) -> Answers:
     """Show the nodes of a place that knows their processes."""
-    from swimnomad.cli.agents.cluster_simulated import echo_lag, echo_simulator
-    from swimnomad.cli.common.output import echo_line, echo_table
-    from swimnomad.clusters.places.local.base import LocalPlace
-    from swimnomad.clusters.places.local.simulated import SimulatedPlace
-    from swimnomad.live.cluster.registry import base_of
 
     async def read_status() -> tuple[dict[str, list[str]], list[str], list[str]]:
         survey = cluster.survey
@@ -307,21 +305,12 @@ def down(*, base: str | None) -> None:
     Agents stop without leaving, and are killed if they take more than 5 s. Simulated nodes first
     leave the pool of their outside members. Logs and data are kept until another cluster starts.
     """
-    import trio
-
-    from swimnomad.live.cluster import registry as clusters
-
     cluster = clusters.find(base)
     trio.run(cluster.down)
     _echo_down(cluster)
 
 
 async def _up(spec: ClusterSpec, detach: bool) -> int:
-    from swimnomad.cli.agents.cluster_simulated import echo_ports, warn_of_lag
-    from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.clusters.api import open_client
-    from swimnomad.clusters.places.local.simulated import SimulatedPlace
-
     cluster: StoredCluster | None = None
     async with cancelled_by_signals() as interruption, open_client() as (client, nursery):
         place = await _start_place(spec, client, nursery)
@@ -353,10 +342,6 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
 async def _start_place(
     spec: ClusterSpec, client: httpx.AsyncClient, nursery: trio.Nursery
 ) -> LocalPlace:
-    from swimnomad.clusters.cluster import bind
-    from swimnomad.clusters.places.local.opening import place_of
-    from swimnomad.live.cluster.registry import register
-
     try:
         place = place_of(register(spec))
         bind(place, client, nursery)
@@ -368,15 +353,10 @@ async def _start_place(
 
 
 def _echo_down(cluster: StoredCluster) -> None:
-    from swimnomad.live.cluster.registry import size_of
-
     click.echo(f"Stopped {size_of(cluster)}")
 
 
 def _echo_nodes(nodes: Sequence[NodeStatus], *, is_brief: bool) -> None:
-    from swimnomad.cli.common.output import echo_table, styled
-    from swimnomad.live.cluster.state import Role
-
     def echo(headings: Sequence[str], group: Sequence[NodeStatus]) -> None:
         shown = _representatives(group) if is_brief else group
         echo_table(headings, [(*_process_cells(node), *role_cells(node)) for node in shown])
@@ -411,8 +391,6 @@ def _state_text(node: NodeStatus) -> str:
 
 
 def _process_cells(node: NodeStatus) -> tuple[str | Text, ...]:
-    from rich.text import Text
-
     styles = {"running": "green", "paused": "yellow", "stopped": "bold red"}
     return (
         node.name,
@@ -423,8 +401,6 @@ def _process_cells(node: NodeStatus) -> tuple[str | Text, ...]:
 
 
 def _node_json(node: NodeStatus) -> dict[str, object]:
-    from swimnomad.live.cluster.state import Role
-
     return {
         "name": node.name,
         "role": node.role.value,

@@ -1,7 +1,5 @@
 """The parts of `swimnomad cluster status` that read the nodes' HTTP APIs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

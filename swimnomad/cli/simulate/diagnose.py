@@ -1,16 +1,16 @@
 """`swimnomad diagnose`: find the cause of trouble in a running cluster, or in its logs."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import chdir, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 import click
+lazy from msgspec.structs import replace
+lazy from rich.progress import BarColumn, DownloadColumn, TextColumn, TimeRemainingColumn
 
 from swimnomad.base.output_kinds import CLUSTER_STATE, DIAGNOSIS_JSON, DIAGNOSIS_PAGE, SCENARIO
 from swimnomad.base.outputs import STDOUT, Output, check_outputs
@@ -26,13 +26,20 @@ from swimnomad.cli.common.options import option
 from swimnomad.cli.common.output import echo_line
 from swimnomad.cli.simulate.report_directory import report_file
 from swimnomad.cli.simulate.run_options import refuse_stdout
-
-if TYPE_CHECKING:
-    from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.clusters.state.saved import ClusterState
-    from swimnomad.tools.diagnose.diagnosis import Diagnosis
-    from swimnomad.tools.diagnose.reading.reader import Progress
-    from swimnomad.tools.diagnose.reproduction import Reproduction
+lazy from swimnomad.base.api_addresses import is_api_address
+lazy from swimnomad.base.prose import abbreviated
+lazy from swimnomad.cli.common.progress import progress_bar, run_progress
+lazy from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
+lazy from swimnomad.clusters.places.kubernetes import KubernetesPlace
+lazy from swimnomad.clusters.places.place import AttachOptions
+lazy from swimnomad.clusters.state.credentials import addresses_in_environment
+lazy from swimnomad.clusters.state.saved import ClusterState
+lazy from swimnomad.errors import UsageError
+lazy from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose, diagnose_logs
+lazy from swimnomad.tools.diagnose.page import diagnosis_page
+lazy from swimnomad.tools.diagnose.reading.reader import Progress
+lazy from swimnomad.tools.diagnose.reproduction import Reproduction, reproduce
+lazy from swimnomad.tools.diagnose.state.assessment import watch_state
 
 PAGE_NAME, JSON_NAME, STATE_NAME = "report.html", "diagnosis.json", "cluster-state.json"
 _PATH = click.Path(path_type=Path, readable=False)
@@ -121,10 +128,6 @@ def command(
     read or an output file could not be written, 2 for invalid usage or if there is no known
     message, warning or setting.
     """
-    from swimnomad.base.api_addresses import is_api_address
-    from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
-    from swimnomad.tools.diagnose.diagnosis import diagnose
-
     if attach is not None:
         refuse_with_attach("paths")
     elif not paths:
@@ -168,8 +171,6 @@ def command(
         if not is_quiet:
             echo_reproduction(reproduction, scenario)
     if report is not None:
-        from swimnomad.tools.diagnose.page import diagnosis_page
-
         unwritten.write(report / JSON_NAME, DIAGNOSIS_JSON, document, makes_directory=True)
         page = diagnosis_page(diagnosis, reproduction)
         if unwritten.write(report / PAGE_NAME, DIAGNOSIS_PAGE, page) and not is_quiet:
@@ -179,8 +180,6 @@ def command(
 
 def _default_input() -> str:
     """Return `-` if there is piped input, or else the address in the environment."""
-    from swimnomad.clusters.state.credentials import addresses_in_environment
-
     addresses = addresses_in_environment()
     if not sys.stdin.isatty() and not (addresses and _is_null(sys.stdin)):
         return "-"
@@ -205,13 +204,6 @@ def _diagnose_attached(
     attach: AttachOptions, product: str | None, since: str | None, until: str | None
 ) -> Diagnosis:
     """Diagnose a cluster's state and logs and, unless it is read-only, its history of faults."""
-    from msgspec.structs import replace
-
-    from swimnomad.base.prose import abbreviated
-    from swimnomad.clusters.places.kubernetes import KubernetesPlace
-    from swimnomad.tools.diagnose.diagnosis import diagnose_logs
-    from swimnomad.tools.diagnose.state.assessment import watch_state
-
     with attached(attach, "read") as running:
         assert running is not None
         place = running.place
@@ -258,10 +250,6 @@ def _json(diagnosis: Diagnosis) -> str:
 
 
 def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reproduction | None:
-    from swimnomad.cli.common.progress import run_progress
-    from swimnomad.errors import UsageError
-    from swimnomad.tools.diagnose.reproduction import reproduce
-
     problem = "there is no finding to reproduce" if diagnosis.clusters else "that needs logs"
     logged = diagnosis.clusters[0].findings if diagnosis.clusters else ()
     if findings := [finding for finding in logged if not finding.is_stated]:
@@ -281,10 +269,6 @@ def _progress(paths: Sequence[Path]) -> Iterator[Progress | None]:
     if not paths or not sys.stderr.isatty() or (STDOUT in paths and sys.stdin.isatty()):
         yield None
         return
-    from rich.progress import BarColumn, DownloadColumn, TextColumn, TimeRemainingColumn
-
-    from swimnomad.cli.common.progress import progress_bar
-
     columns = (TextColumn("reading"), BarColumn(), DownloadColumn(), TimeRemainingColumn())
     with progress_bar(*columns) as bar:
         task = bar.add_task("", total=None)

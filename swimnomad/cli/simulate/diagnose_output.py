@@ -1,7 +1,5 @@
 """Terminal output of `swimnomad diagnose`. All text from the logs is escaped."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -9,7 +7,6 @@ import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -23,9 +20,7 @@ from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.incident import is_reproducible
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.state.result import Assessment
-
-if TYPE_CHECKING:
-    from swimnomad.tools.diagnose.reproduction import Reproduction
+lazy from swimnomad.tools.diagnose.reproduction import Reproduction
 
 FINDINGS_MAX = 10
 GROUPS_MAX = 10

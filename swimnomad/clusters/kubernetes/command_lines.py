@@ -1,7 +1,5 @@
 """Writes the kubectl and Helm commands that `diagnose` and `tune` print. swimnomad runs none."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence

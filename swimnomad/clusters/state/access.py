@@ -8,8 +8,6 @@ Any member can announce any address, so these rules apply to every request:
 - The size of the reply and the time for it are bounded.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import ssl

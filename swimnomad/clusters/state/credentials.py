@@ -1,7 +1,5 @@
 """Tokens and TLS settings, from the environment variables that a product's own command reads."""
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -4,8 +4,6 @@ A product's password is sent only to the address in that product's own variable.
 may belong to another product, even if it asks for a password.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from http import HTTPStatus

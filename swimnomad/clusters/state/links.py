@@ -5,8 +5,6 @@ gossip, which uses other ports. Nomad and swimnomad can pass a request on to ano
 cannot, so only a command of the user can test its links.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -3,8 +3,6 @@
 They hold no command line, variable or configuration file, since those may contain secrets.
 """
 
-from __future__ import annotations
-
 import shlex
 
 from swimnomad.base.names import Value

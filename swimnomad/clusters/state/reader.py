@@ -1,7 +1,5 @@
 """Asks the nodes of a cluster in parallel, and finds further nodes in their answers."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence

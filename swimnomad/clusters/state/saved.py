@@ -1,7 +1,5 @@
 """The file in which `diagnose --report` saves the state of a cluster."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

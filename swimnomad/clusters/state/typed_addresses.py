@@ -1,7 +1,5 @@
 """Converts addresses as people type or paste them to the roots of HTTP APIs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ An entry's `text` lists the wordings of one message. They are found anywhere in 
 letter case. `{}` stands for any text, and the placeholders of `_PARTS` fill in a `LogMessage`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache, cached_property

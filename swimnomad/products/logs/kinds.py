@@ -1,7 +1,5 @@
 """The kinds of log message that the diagnosis rules and the backends tell apart."""
 
-from __future__ import annotations
-
 import enum
 from itertools import takewhile
 from typing import Final

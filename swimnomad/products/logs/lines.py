@@ -4,8 +4,6 @@ The message may be plain text, logfmt or JSON. It may be wrapped by syslog, jour
 Compose, a container runtime, `grep` or a log shipper, in any combination.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Look up a log message in the catalog, and extract the nodes and the error that it names."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

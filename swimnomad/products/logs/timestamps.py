@@ -1,7 +1,5 @@
 """Parse the timestamps of log lines, which may lack a time zone or a year."""
 
-from __future__ import annotations
-
 import enum
 import re
 from datetime import UTC, datetime

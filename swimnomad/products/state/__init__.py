@@ -3,8 +3,6 @@
 `views.py` has the records that all products share, and `api.py` the interface to their APIs.
 """
 
-from __future__ import annotations
-
 import pkgutil
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """The state of an Alertmanager. The fields were checked on Alertmanager 0.25."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swimnomad.products.state.api import Requests, StateApi

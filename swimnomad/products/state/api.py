@@ -1,7 +1,5 @@
 """How to recognise a product's HTTP API, read its state, and word the commands that repair it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus

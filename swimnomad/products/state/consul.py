@@ -1,7 +1,5 @@
 """The state of a Consul agent. The paths and fields were checked on Consul 1.7.3."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Literal
 

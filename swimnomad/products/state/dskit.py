@@ -5,8 +5,6 @@ and Tempo. Each component serves only some of the rings. The configuration page 
 only the replication settings and the join list are kept.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The parts of their HTTP APIs that Consul and Nomad share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The state of a Nomad agent, or of ours. The paths and fields were checked on Nomad 1.11.3."""
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from typing import Literal

@@ -4,8 +4,6 @@ They hold only the fields listed here, so no secret in a reply can reach a repor
 from the nodes, and is untrusted.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """Chooses the few repairs of a finding that fit on one screen. JSON and the report have all."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

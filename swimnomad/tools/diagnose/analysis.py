@@ -1,7 +1,5 @@
 """Applies the rules to logs, and ranks their findings."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain, filterfalse, islice, zip_longest

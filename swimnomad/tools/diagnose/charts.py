@@ -1,7 +1,5 @@
 """Draw the timeline and the suspicion matrix of the diagnosis report."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 A check reads only `NodeFacts`, such as settings and member tables. It does not use symptoms.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import filterfalse

@@ -1,7 +1,5 @@
 """Sentences about a diagnosis that the terminal and the report share."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from itertools import pairwise

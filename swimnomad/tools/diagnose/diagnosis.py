@@ -1,7 +1,5 @@
 """Diagnose logs and running clusters: the function behind `swimnomad diagnose`, and its result."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -32,6 +30,7 @@ from swimnomad.tools.diagnose.reading.attached import with_history
 from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
 from swimnomad.tools.diagnose.reading.sources import STDIN
 from swimnomad.tools.diagnose.state.result import Assessment
+lazy from swimnomad.tools.diagnose.state.assessment import assess, read_state
 
 PAGE_NAME, JSON_NAME = "report.html", "diagnosis.json"
 
@@ -150,8 +149,6 @@ def diagnose(
     if urls and state:
         raise UsageError("pass either addresses or a saved state, not both")
     if urls:
-        from swimnomad.tools.diagnose.state.assessment import read_state
-
         state = read_state(urls, product, trusts_members=trust_members)
     return diagnose_logs(files, state, product, progress, since, until)
 
@@ -225,8 +222,6 @@ def _examine_all(all_logs: Sequence[Logs], state: ClusterState | None, problem: 
     findings = sorted((found for cluster in clusters for found in cluster.findings), key=importance)
     if state is None:
         return Diagnosis(tuple(findings), tuple(clusters))
-    from swimnomad.tools.diagnose.state.assessment import assess
-
     assessment = assess(state)
     if problem:
         assessment = replace(assessment, notes=(*assessment.notes, problem))

@@ -1,7 +1,5 @@
 """The result of a diagnosis. Times are seconds since the Unix epoch, as in the log events."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from swimnomad.base.names import Value

@@ -1,7 +1,5 @@
 """Turn findings into a scenario that reproduces them."""
 
-from __future__ import annotations
-
 import base64
 import json
 import math

@@ -4,8 +4,6 @@ Times are seconds since the Unix epoch, corrected for time zones and clock skew.
 names, without the `.dc1` that Consul appends in its WAN pool.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from typing import Literal

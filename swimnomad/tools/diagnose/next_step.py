@@ -1,7 +1,5 @@
 """The command that reads a cluster's current state, for questions that its logs leave open."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from operator import attrgetter
 

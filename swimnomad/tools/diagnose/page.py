@@ -1,7 +1,5 @@
 """Render a diagnosis as a self-contained HTML report that needs no JavaScript."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from itertools import chain

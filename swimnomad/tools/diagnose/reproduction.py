@@ -1,7 +1,5 @@
 """Simulate an incident's scenario, compare its symptoms with the logs, and suggest how to tune."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence

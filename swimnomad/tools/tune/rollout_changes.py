@@ -4,8 +4,6 @@ A chart's templates are fixed. So under Helm, a change is one of the chart's val
 to a field that the chart does not set. Any other would be lost in the next upgrade.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

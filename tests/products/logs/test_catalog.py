@@ -1,7 +1,5 @@
 """The log message catalog and the manual page generated from it."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

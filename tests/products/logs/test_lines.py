@@ -1,7 +1,5 @@
 """Prefixes and timestamps of log lines."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

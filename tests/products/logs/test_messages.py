@@ -1,7 +1,5 @@
 """Log messages of memberlist, Serf and the products."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 import re2

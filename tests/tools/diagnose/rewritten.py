@@ -1,7 +1,5 @@
 """Recorded incidents, converted to other tools' log formats."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta, timezone

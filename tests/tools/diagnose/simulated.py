@@ -1,7 +1,5 @@
 """The logs of simulated runs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs

@@ -1,7 +1,5 @@
 """Addresses as people type them, passwords, redirects, and saved states in other forms."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import html

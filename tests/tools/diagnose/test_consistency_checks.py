@@ -1,7 +1,5 @@
 """Consistency checks on configuration and status output, without logs."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -1,7 +1,5 @@
 """No cause is given that a line contradicts, or that the logs cannot tell from another."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

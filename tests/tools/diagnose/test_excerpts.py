@@ -1,7 +1,5 @@
 """Short pasted logs: each yields a cause or an explanation of its lines."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from datetime import UTC, datetime

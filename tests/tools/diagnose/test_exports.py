@@ -1,7 +1,5 @@
 """Logs that were exported from a log service, wrapped by a terminal or collected twice."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """Encodings, compressed files and archives, both valid and corrupt."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Diagnosis with the ledger's history, on real Alertmanager 0.25, Consul 1.7.3 and Nomad 1.11.3."""
 
-from __future__ import annotations
-
 import tarfile
 from datetime import datetime
 from pathlib import Path

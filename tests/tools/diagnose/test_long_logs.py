@@ -1,7 +1,5 @@
 """Time range filtering, and bounded memory use on large, long or flooded logs."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.errors import UsageError

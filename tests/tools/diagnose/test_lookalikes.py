@@ -1,7 +1,5 @@
 """Incidents that resemble another cause must not get a confident misdiagnosis."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.diagnosis.incidents import simulate

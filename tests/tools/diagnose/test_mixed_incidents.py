@@ -1,7 +1,5 @@
 """Real incidents that do not reduce to a single gossip fault."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import cache

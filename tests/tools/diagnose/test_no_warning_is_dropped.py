@@ -1,7 +1,5 @@
 """Every warning in a log is either cited in a finding or listed separately."""
 
-from __future__ import annotations
-
 import random
 import re
 import tomllib

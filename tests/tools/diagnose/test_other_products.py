@@ -1,7 +1,5 @@
 """Incident logs from non-Serf products, where member names differ from host names."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Diagnosis of groups that cannot reach each other, in simulated logs."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Diagnosis rules applied to a few lines from one unidentified node."""
 
-from __future__ import annotations
-
 import pytest
 
 from swimnomad.tools.diagnose.analysis import analyse

@@ -1,7 +1,5 @@
 """Diagnosis of full queues, lost events and rebroadcast leaves."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

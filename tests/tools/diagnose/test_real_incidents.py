@@ -1,7 +1,5 @@
 """Diagnosis rules applied to real Consul, Nomad, Serf and Alertmanager logs."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

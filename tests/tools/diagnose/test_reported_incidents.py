@@ -1,7 +1,5 @@
 """Reports and real incidents, diagnosed from logs, configuration and status output together."""
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 import tarfile

@@ -1,7 +1,5 @@
 """Scenario inference from findings."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

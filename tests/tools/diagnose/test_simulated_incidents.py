@@ -1,7 +1,5 @@
 """Diagnosis rules applied to simulator logs."""
 
-from __future__ import annotations
-
 import pytest
 
 from reproduce.diagnosis.incidents import FAULTS, simulate

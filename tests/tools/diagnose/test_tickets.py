@@ -1,7 +1,5 @@
 """Logs, status output and configuration in the forms in which people attach them to tickets."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

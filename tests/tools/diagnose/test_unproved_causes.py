@@ -1,7 +1,5 @@
 """A cause, a duration or a remedy is stated only if the input shows it."""
 
-from __future__ import annotations
-
 import re
 import tarfile
 from pathlib import Path

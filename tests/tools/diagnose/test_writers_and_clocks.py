@@ -1,7 +1,5 @@
 """Attribution of log lines to nodes, and their timestamps."""
 
-from __future__ import annotations
-
 import os
 import re
 from datetime import UTC, datetime

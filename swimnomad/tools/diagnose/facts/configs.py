@@ -3,8 +3,6 @@
 Only the given files are read, and variables are not expanded: their values here are not the node's.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Reads facts from start-up lines, metrics, and the tables of `members` and similar commands."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The probe interval and the probe timeout that a node's configuration gives each of its pools."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple, cast
 

@@ -4,8 +4,6 @@ A source of text passes its statements to `NodeFacts.read`. One that has typed v
 record with those fields and their `statements`. `merge_by_node` then combines the sources.
 """
 
-from __future__ import annotations
-
 import enum
 import os
 import re

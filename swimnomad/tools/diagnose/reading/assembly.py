@@ -1,7 +1,5 @@
 """Combine the streams of one product into the `Logs` that the rules read."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Adds what is known about an attached cluster to its logs, which are named `NODE.log`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Put all logs on one clock: complete their timestamps, then remove the skew between them."""
 
-from __future__ import annotations
-
 import statistics
 from bisect import bisect_left, bisect_right
 from collections import defaultdict

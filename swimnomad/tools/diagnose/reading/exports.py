@@ -1,7 +1,5 @@
 """Turn the JSON and CSV exports of log services into log lines, with the host as their prefix."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

@@ -1,7 +1,5 @@
 """Group similar lines, so that every warning is counted in bounded memory."""
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import Final

@@ -3,8 +3,6 @@
 A node's name and address may change at each start, so each life is identified separately.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Read logs as people have them: any mix of files, directories, archives and standard input."""
 
-from __future__ import annotations
-
 import os
 import re
 import time  # noqa: TID251 - timestamps without a year are dated by the wall clock

@@ -1,7 +1,5 @@
 """What is kept of each line and of each stream of lines."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Literal
 

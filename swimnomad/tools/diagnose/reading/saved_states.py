@@ -1,7 +1,5 @@
 """Recognises a saved cluster state among the logs, even if it was piped or reformatted."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import chain

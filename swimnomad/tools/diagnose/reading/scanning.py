@@ -4,8 +4,6 @@ In a large input, RE2 finds the warnings and the known messages. The other lines
 their timestamps, so a sample is enough, plus the lines before a refutation, which show a pause.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cache

@@ -3,8 +3,6 @@
 Formats are recognised by content. Everything is read as a stream; nothing is written to disk.
 """
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Sort the lines of each file into streams: one for each host and program that a prefix names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """Limit the logs to a period: the one that the user selects, or the latest that fits in memory."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

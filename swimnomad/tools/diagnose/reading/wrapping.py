@@ -1,7 +1,5 @@
 """Join the lines that a terminal or a mail program has wrapped."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import pairwise

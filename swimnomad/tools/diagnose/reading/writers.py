@@ -4,8 +4,6 @@ The clues, strongest first: a debug archive's metadata, a line prefix, the file'
 address in connection errors, an older rotated file, and what the other logs say at the same time.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict

@@ -5,8 +5,6 @@ that has symptoms with the most peers. So if one node accuses five healthy peers
 blamed, and not the peers.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left
 from collections import Counter, defaultdict

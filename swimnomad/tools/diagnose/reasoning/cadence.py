@@ -1,7 +1,5 @@
 """Infers the probe interval and the failure rate from the times at which probes failed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The evidence about one gossip pool, and which parts of it are already explained."""
 
-from __future__ import annotations
-
 import math
 import re
 from bisect import bisect_left, bisect_right

@@ -1,7 +1,5 @@
 """Reads the lines about two addresses for one name, which have two possible causes."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Attributes connection errors to the fault or the planned stop that they follow from."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Maps the addresses in log lines to member names, which may change over time."""
 
-from __future__ import annotations
-
 import enum
 from bisect import bisect_right
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Groups of log events: by writer, by time, and by period without a leader."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence

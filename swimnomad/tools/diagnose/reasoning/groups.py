@@ -4,8 +4,6 @@ Evidence is measured in bits. A grouping is accepted only if its evidence exceed
 describe it, because one of many possible groupings would also fit random failures.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Works out what each incident cost: elections, time without a leader, failed ring requests."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

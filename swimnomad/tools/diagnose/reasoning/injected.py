@@ -1,7 +1,5 @@
 """Attributes symptoms to the faults that swimnomad itself has injected, according to its ledger."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Finds the periods without a Raft leader."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import defaultdict

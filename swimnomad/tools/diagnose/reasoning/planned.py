@@ -1,7 +1,5 @@
 """Sets aside the warnings of starts and planned stops, which are not faults."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 

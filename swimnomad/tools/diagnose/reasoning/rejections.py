@@ -1,7 +1,5 @@
 """Finds the odd node out among nodes that reject each other's messages."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain

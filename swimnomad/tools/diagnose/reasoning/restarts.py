@@ -1,7 +1,5 @@
 """The graceful stops that the logs show, and the returns that followed them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from swimnomad.products.logs.messages import MessageKind

@@ -1,7 +1,5 @@
 """The interface of a rule."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple

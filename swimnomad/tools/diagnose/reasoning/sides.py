@@ -1,7 +1,5 @@
 """Splits a cluster into the two sides between which probes fail."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Sequence

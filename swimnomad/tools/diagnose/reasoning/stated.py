@@ -1,7 +1,5 @@
 """Findings for causes that a message states outright, according to the catalog."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

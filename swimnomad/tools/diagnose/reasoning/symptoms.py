@@ -3,8 +3,6 @@
 A symptom says nothing about which of the two is at fault.
 """
 
-from __future__ import annotations
-
 import enum
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The symptoms that centre on one node, summarised for the rules."""
 
-from __future__ import annotations
-
 import math
 import re
 from bisect import bisect_left, bisect_right

@@ -1,7 +1,5 @@
 """Phrases that the rules' sentences have in common."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from statistics import median

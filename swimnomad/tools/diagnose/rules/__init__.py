@@ -1,7 +1,5 @@
 """One `Rule` per cause. Those that a module here defines need no registration."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib import import_module
 from pkgutil import iter_modules

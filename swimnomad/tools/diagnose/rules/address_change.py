@@ -3,8 +3,6 @@
 The messages are those of a name conflict, but the old address has stopped answering.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import NAMES_SHOWN_MAX, listed

@@ -4,8 +4,6 @@ It joins, because it opens that connection itself, but fails its first probes. I
 kind that is not routed, or in another network than all others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

@@ -3,8 +3,6 @@
 Most nodes accuse each other, and no node or pair of sides accounts for it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ which memberlist does not log. That alone fits a stop or a broken network too. A
 start without a shutdown, a log that ends, or a host that refuses connections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.prose import times

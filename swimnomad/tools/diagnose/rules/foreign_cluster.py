@@ -3,8 +3,6 @@
 They use another label or datacenter, or ping a member that this cluster never had.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

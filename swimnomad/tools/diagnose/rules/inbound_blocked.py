@@ -4,8 +4,6 @@ It accuses every healthy peer in turn, and they refute each suspicion, which it 
 a stateful firewall its own connections still work, so it reaches its accusers over TCP.
 """
 
-from __future__ import annotations
-
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.reasoning.explanation import Assessment, Fit

@@ -3,8 +3,6 @@
 A node that is in contact with its cluster also retries seeds that are down. That is no failed join.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

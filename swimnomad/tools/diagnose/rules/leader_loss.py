@@ -1,7 +1,5 @@
 """The cluster loses its leader and elects another, and no other rule has found why."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ Before 0.9.3, Serf takes each copy of a second leave of the same member for news
 is forced to leave, and the intent queue then gets far deeper than the joins and leaves can explain.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 The peers that it then fails to reach are healthy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

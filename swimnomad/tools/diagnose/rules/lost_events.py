@@ -4,8 +4,6 @@ Serf gossips the newest message first, and discards one that is older than its b
 The node that logs this may already have had a copy, so the lines do not show who missed what.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 Peers reject the second address, while the first keeps answering probes.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

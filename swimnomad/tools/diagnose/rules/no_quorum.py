@@ -1,7 +1,5 @@
 """No leader can be elected: too few servers run, or Raft holds their old addresses."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A node logs that it cannot keep up: it lacks a resource, drops gossip or accepts no writes."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage

@@ -4,8 +4,6 @@ Only some probes fail, in both directions and in different ways, and suspicions 
 A probe needs both directions, so loss in one direction looks the same.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

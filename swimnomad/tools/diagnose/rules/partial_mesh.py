@@ -5,8 +5,6 @@ then flap as they do under packet loss, but no probe fails within a group or wit
 none succeeds over TCP. Without such nodes, this is a partition with more than two sides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from statistics import median

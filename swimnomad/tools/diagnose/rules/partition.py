@@ -7,8 +7,6 @@ Where packets travel over TCP, those for the other side occupy dskit's few write
 out, so some probes within a side fail too. The failed connections still show the two sides.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import chain

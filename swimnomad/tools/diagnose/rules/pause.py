@@ -6,8 +6,6 @@ silent until it resumes and refutes the suspicion. A starved node also misses ac
 Silence alone shows nothing, because a healthy node logs little at the default level.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A Consul server refuses to start, because it has been offline for too long."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.tools.diagnose.reasoning.case import PoolCase

@@ -3,8 +3,6 @@
 The server at fault is the one that the failed requests have in common.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Ring entries outlive memberlist's members: only a graceful shutdown or a forget removes one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 It sends an HTTP request, or closes the connection without sending anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.prose import abbreviated

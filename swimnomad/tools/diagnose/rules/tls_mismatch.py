@@ -3,8 +3,6 @@
 The node at fault is the one that all those errors have in common.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.products.logs.messages import MessageKind

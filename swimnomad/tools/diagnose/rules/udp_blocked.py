@@ -4,8 +4,6 @@ Every probe across the block succeeds only over TCP. Peers name the blocked node
 of them. memberlist ignores a late ack without logging it, so a delay writes the same lines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import plural

@@ -4,8 +4,6 @@ Both sides log that they cannot decrypt the other's messages. The node at fault 
 those lines have in common.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.products.logs.messages import MessageKind

@@ -1,7 +1,5 @@
 """Decides how long to watch a cluster, and takes its readings through the steps of a diagnosis."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, starmap
 

@@ -1,7 +1,5 @@
 """Writes the steps of a repair as POSIX shell commands. All text from nodes is quoted."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Describes the size of each cluster, and what could not be read."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Writes the commands for the actions on workloads and pods."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from swimnomad.base.prose import abbreviated

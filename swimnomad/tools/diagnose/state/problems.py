@@ -1,7 +1,5 @@
 """Groups violations by their cause, so that each cause gets one finding."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

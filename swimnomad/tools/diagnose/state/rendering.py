@@ -1,7 +1,5 @@
 """Turns a problem and its plans into a finding. This is the step that writes text and commands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby, takewhile

@@ -1,7 +1,5 @@
 """What the state of a cluster shows. A diagnosis of logs imports this, so it must stay light."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from swimnomad.base.names import Value

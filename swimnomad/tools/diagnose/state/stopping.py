@@ -1,7 +1,5 @@
 """Whether a server can be stopped without losing the quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import permutations
 from typing import Literal

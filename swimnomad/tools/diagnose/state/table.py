@@ -1,7 +1,5 @@
 """The report's table of who sees what."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from xml.etree.ElementTree import Element

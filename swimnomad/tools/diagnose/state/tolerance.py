@@ -3,8 +3,6 @@
 Each is judged by its own answers, because Autopilot and the member lists both lag a crash.
 """
 
-from __future__ import annotations
-
 from swimnomad.tools.diagnose.state.invariants import violations_of
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank, Violation
 from swimnomad.tools.diagnose.state.model.cluster import Cluster

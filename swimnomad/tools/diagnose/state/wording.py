@@ -1,7 +1,5 @@
 """Small parts of findings that several modules need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The conditions of a healthy cluster. Each module defines one, which needs no registration."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pkgutil import iter_modules
 

@@ -1,7 +1,5 @@
 """All servers have the same Raft configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.tools.diagnose.state.invariants.invariant import (

@@ -1,7 +1,5 @@
 """What was declared exists: given addresses, `bootstrap_expect`, join lists, and replicas."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

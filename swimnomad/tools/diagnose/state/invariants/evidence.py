@@ -1,7 +1,5 @@
 """Quotes what the nodes have answered, as pairs of a node's name and a text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import abbreviated, listed, natural_order, plural

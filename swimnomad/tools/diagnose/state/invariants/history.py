@@ -1,7 +1,5 @@
 """All servers hold the same cluster's data. Only public identifiers are compared."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import abbreviated, listed

@@ -3,8 +3,6 @@
 This must be true across gossip, Raft, the catalog and the rings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed

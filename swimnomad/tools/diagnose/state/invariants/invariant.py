@@ -1,7 +1,5 @@
 """What an invariant is, and the three results that it can yield. It passes if it yields none."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto

@@ -1,7 +1,5 @@
 """All servers follow one leader in one term, which does not change and is one of the voters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The forms in which a cluster can lack a leader. They belong to the invariant in `leader.py`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

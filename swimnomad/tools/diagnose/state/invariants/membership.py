@@ -1,7 +1,5 @@
 """Every two nodes that were read list each other as alive, and no member has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import abbreviated, listed

@@ -3,8 +3,6 @@
 A passing check does not prove that the cluster is healthy, but a failing one proves a fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.tools.diagnose.findings import Confidence

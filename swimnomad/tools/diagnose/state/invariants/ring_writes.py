@@ -1,7 +1,5 @@
 """Whether a ring accepts writes. This belongs to the invariant in `service.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """All nodes have the same rings, and enough of the ingesters are healthy to accept a write."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

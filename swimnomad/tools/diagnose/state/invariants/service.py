@@ -3,8 +3,6 @@
 Lists that agree do not prove that. `leader.py` checks the requests through each server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.prose import abbreviated

@@ -1,7 +1,5 @@
 """Every running server votes. Every voter runs and is current."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import plural

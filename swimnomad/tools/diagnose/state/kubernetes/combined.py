@@ -1,7 +1,5 @@
 """Combines what the nodes say with what Kubernetes says. A cause comes before its consequences."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

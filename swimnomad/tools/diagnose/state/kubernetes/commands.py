@@ -1,7 +1,5 @@
 """Writes the steps of actions on nodes as kubectl commands, or else as manual instructions."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence

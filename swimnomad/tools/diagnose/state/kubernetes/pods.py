@@ -1,7 +1,5 @@
 """Rules for pods that crash, do not start, or have a new address."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from swimnomad.base.prose import abbreviated, times

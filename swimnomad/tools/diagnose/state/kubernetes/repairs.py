@@ -1,7 +1,5 @@
 """Decides which change a broken pod needs, and has the planner find a safe way to make it."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Works out whether broken pods come from the latest change, and what undoing that replaces."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from swimnomad.clusters.state.namespace import HelmRelease, NamespaceFacts, PodFacts, WorkloadFacts

@@ -1,7 +1,5 @@
 """Rules that check the specs of workloads, Services and policies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 

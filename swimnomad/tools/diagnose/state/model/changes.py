@@ -3,8 +3,6 @@
 `edit` and `helm_command` write commands, and are called only to render a finished plan.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The model of one datacenter, region or gossip pool, and the questions that it answers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

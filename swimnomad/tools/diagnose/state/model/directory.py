@@ -1,7 +1,5 @@
 """Decides which records are about the same node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

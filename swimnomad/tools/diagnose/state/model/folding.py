@@ -1,7 +1,5 @@
 """Builds the model of each cluster from consecutive readings."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Iterable, Sequence

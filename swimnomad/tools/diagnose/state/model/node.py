@@ -3,8 +3,6 @@
 None always means unknown. The planner predicts later states in the same types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """How far a plan has brought a change to the pods, and what their controllers do next."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ A server can fit two entries: one by its ID, and another by its address. That ha
 the address of a stopped server, or a copy of its node ID.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from swimnomad.products.state.views import Peer

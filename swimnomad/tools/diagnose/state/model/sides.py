@@ -1,7 +1,5 @@
 """Sorts the views of a reading by datacenter or region, and by the Raft data that they hold."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swimnomad.products.logs.messages import host_of

@@ -1,7 +1,5 @@
 """Lists the combinations of hypotheses under which a problem is planned."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

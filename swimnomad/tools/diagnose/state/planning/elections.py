@@ -1,7 +1,5 @@
 """Predicts who can win an election, and whose writes the winner may lack."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

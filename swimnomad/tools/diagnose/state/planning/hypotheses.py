@@ -1,7 +1,5 @@
 """What a plan can assume about silent nodes, and about the data that matters."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Sequence
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """Plans how to bring a change to the pods of some workloads."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Collection, Iterator
 from enum import IntEnum, auto

@@ -1,7 +1,5 @@
 """The one function that decides whether a plan is safe."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable
 from typing import NamedTuple

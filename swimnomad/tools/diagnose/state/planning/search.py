@@ -1,7 +1,5 @@
 """Searches for a short, safe plan under each combination of assumptions."""
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 It leaves out Autopilot's removal of dead servers, which can be turned off.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 

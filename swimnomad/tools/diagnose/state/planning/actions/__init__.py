@@ -1,7 +1,5 @@
 """The actions that a plan can use. Those that a module here defines need no registration."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pkgutil import iter_modules
 

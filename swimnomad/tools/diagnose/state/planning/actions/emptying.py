@@ -1,7 +1,5 @@
 """Actions that set a node's data aside."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Self
 

@@ -1,7 +1,5 @@
 """Actions on member lists, on the server lists of Nomad's clients, and on rings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Self

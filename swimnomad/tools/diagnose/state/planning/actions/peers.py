@@ -1,7 +1,5 @@
 """Actions on the Raft configuration."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Self

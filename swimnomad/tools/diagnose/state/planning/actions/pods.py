@@ -3,8 +3,6 @@
 `keys` is empty in all of them, since a pod that has never started is no node of the cluster.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Actions that start, stop and reconfigure processes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Self

@@ -3,8 +3,6 @@
 Those of one layer are offered in the order of their definitions.
 """
 
-from __future__ import annotations
-
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.node import Layer, Node
 from swimnomad.tools.diagnose.state.planning.obstacles import gossip, raft, rings  # noqa: F401

@@ -1,7 +1,5 @@
 """Why a node may not gossip with the others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import PurePosixPath
 

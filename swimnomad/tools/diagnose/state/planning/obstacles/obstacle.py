@@ -1,7 +1,5 @@
 """The interface of an obstacle."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """Why a server may not take part in Raft, or a Nomad client may not reach its servers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Why an instance may not be a healthy part of a ring."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -87,8 +87,8 @@ def create_app(agent: Agent | None) -> Starlette:
     app.router.redirect_slashes = False
     app.router.default = _elsewhere
     # Bypass Starlette's two exception middlewares, which cost a tenth of a short request.
-    # `EndpointApp` converts exceptions to Nomad's responses; Hypercorn logs any that escape and
-    # responds with status 500.
+    # `EndpointApp` converts exceptions to Nomad's responses; the connection logs any that escape
+    # and responds with status 500.
     app.middleware_stack = _with_go_header_case(_without_foreign_pages(app.router, agent))
     return app
 

@@ -140,7 +140,7 @@ class Connections:
                 connection = HypercornConnection(self._app, self._config, self._context, entered)
                 self._served[connection] = stream
                 try:
-                    await connection
+                    await connection.serve()
                 finally:
                     self._served.pop(connection, None)
         except Exception:

@@ -1,5 +1,6 @@
 """The listener's workarounds for Hypercorn, tested with minimal applications."""
 
+import logging
 import socket
 import struct
 import tracemalloc
@@ -27,6 +28,14 @@ PATIENCE = 10.0
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 END = b"plain\r\n0\r\n\r\n"
 MEGABYTE = 1 << 20
+
+
+@pytest.fixture(autouse=True)
+def no_logged_errors(caplog):
+    """Fail a test that logs an error, unless the test has cleared the log."""
+    yield
+    records = caplog.get_records("call")
+    assert [one.getMessage() for one in records if one.levelno >= logging.ERROR] == []
 
 
 class App:
@@ -107,7 +116,7 @@ async def test_disconnect_before_accept_leaks_nothing():
             await client.aclose()  # SO_LINGER 0 sends a TCP reset
             with pytest.raises(trio.BrokenResourceError):
                 await stream.receive_some()
-            await HypercornConnection(App(), Config(), WorkerContext(None), stream)
+            await HypercornConnection(App(), Config(), WorkerContext(None), stream).serve()
             assert stream.socket.fileno() == -1
 
 
@@ -244,3 +253,148 @@ async def test_client_that_never_reads_is_disconnected(monkeypatch):
         await stream.send_all(GET)
         await given_up.wait()
         assert len(await rest_of(stream)) < 32 * MEGABYTE
+
+
+UPGRADE_GET = GET.replace(b"Host", WEBSOCKET + b"Host")
+CHUNKED_PUT = b"PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [GET.replace(b"Host", b"Connection: close\r\nHost"), b"GET / HTTP/1.0\r\n\r\n", UPGRADE_GET],
+    ids=["connection-close", "http-1.0", "declined-upgrade"],
+)
+async def test_connection_without_keep_alive_closes_after_response(sent):
+    async with listening(App()) as one, await one.connect() as stream:
+        await stream.send_all(sent)
+        answer = await rest_of(stream)
+    assert answer.startswith(b"HTTP/1.1 200")
+    assert b"plain" in answer
+
+
+async def test_malformed_body_gets_400_even_if_handler_responds_at_once():
+    async with listening(App()) as one, await one.connect() as stream:
+        await stream.send_all(CHUNKED_PUT + b"not a chunk size\r\n")
+        assert (await rest_of(stream)).startswith(b"HTTP/1.1 400")
+
+
+@pytest.mark.parametrize("sent", [GET, UPGRADE_GET], ids=["plain", "declined-upgrade"])
+@pytest.mark.parametrize("is_reset", [False, True], ids=["close", "reset"])
+async def test_quiet_stream_ends_when_client_disconnects(sent, is_reset):
+    ended = trio.Event()
+
+    class Quiet(App):
+        async def __call__(self, scope, receive, send):
+            await self.answer(send, b"one", more_body=True)
+            await sending.unless_gone(receive, trio.sleep_forever)
+            ended.set()
+            await send({"type": "http.response.body", "body": b"too late"})
+
+    async with listening(Quiet()) as one:
+        async with await one.connect() as stream:
+            await stream.send_all(sent)
+            await read_until(stream, b"one\r\n")
+            if is_reset:
+                stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        await until(ended.is_set)
+
+
+async def test_half_closed_client_gets_response_that_starts_later():
+    class Late(App):
+        async def __call__(self, scope, receive, send):
+            await sending.unless_gone(receive, trio.sleep_forever)
+            await self.answer(send, b"plain")
+
+    async with listening(Late()) as one, await one.connect() as stream:
+        await stream.send_all(GET)
+        await stream.send_eof()
+        assert (await rest_of(stream)).endswith(END)
+
+
+async def test_incomplete_response_closes_connection():
+    class Incomplete(App):
+        async def __call__(self, scope, receive, send):
+            await self.answer(send, b"one", more_body=True)
+
+    async with listening(Incomplete()) as one, await one.connect() as stream:
+        await stream.send_all(GET)
+        assert (await rest_of(stream)).endswith(b"one\r\n")
+
+
+async def test_handler_error_is_logged_and_returns_500(caplog):
+    async def app(scope, receive, send):
+        await trio.testing.wait_all_tasks_blocked(0.01)  # until the queue of chunks is full
+        raise RuntimeError("broken handler")
+
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(CHUNKED_PUT + b"1\r\nx\r\n" * 1000)
+        assert (await rest_of(stream)).startswith(b"HTTP/1.1 500")
+    assert "broken handler" in caplog.text
+    caplog.clear()
+
+
+async def test_next_request_waits_for_handler_that_has_responded():
+    may_return = trio.Event()
+
+    class Lasting(App):
+        async def __call__(self, scope, receive, send):
+            await super().__call__(scope, receive, send)
+            await may_return.wait()
+
+    app = Lasting()
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(CHUNKED_PUT)
+        await read_until(stream, END)
+        await stream.send_all(b"0\r\n\r\n" + GET)
+        await trio.testing.wait_all_tasks_blocked(0.01)
+        may_return.set()
+        assert (await read_until(stream, END)).startswith(b"HTTP/1.1 200")
+    assert [scope["method"] for scope in app.scopes] == ["PUT", "GET"]
+
+
+async def test_upload_that_ends_during_shutdown_gets_response():
+    class Reading(App):
+        async def __call__(self, scope, receive, send):
+            self.scopes.append(scope)
+            while (await receive()).get("more_body"):
+                pass
+            await self.answer(send, b"plain")
+
+    app = Reading()
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(CHUNKED_PUT)
+        await until(lambda: app.scopes)
+        one.stop.set()
+        await trio.testing.wait_all_tasks_blocked()
+        await stream.send_all(b"0\r\n\r\n")
+        assert (await rest_of(stream)).endswith(END)
+
+
+async def test_data_after_declined_upgrade_does_not_interrupt_response():
+    may_finish = trio.Event()
+
+    class Streaming(App):
+        async def __call__(self, scope, receive, send):
+            await self.answer(send, b"one", more_body=True)
+            await may_finish.wait()
+            await send({"type": "http.response.body", "body": b"plain"})
+
+    async with listening(Streaming()) as one, await one.connect() as stream:
+        await stream.send_all(UPGRADE_GET + GET)
+        await read_until(stream, b"one\r\n")
+        await stream.send_all(GET)
+        await trio.testing.wait_all_tasks_blocked(0.01)
+        may_finish.set()
+        assert (await rest_of(stream)).endswith(END)
+
+
+async def test_accepted_websocket_is_closed_with_error_as_reason():
+    async def app(scope, receive, send):
+        await sending.close_websocket(receive, send, HttpAnswer(404, b"unknown"))
+
+    masked_empty_text_frame = b"\x81\x80\x00\x00\x00\x00"
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(UPGRADE_GET)
+        assert (await stream.receive_some()).startswith(b"HTTP/1.1 101")
+        await stream.send_all(masked_empty_text_frame)
+        assert await rest_of(stream) == b"\x88\x09" + struct.pack("!H", 1008) + b"unknown"

@@ -2,7 +2,7 @@
 
 engine_answers() { docker version >/dev/null 2>&1; }
 
-# Debian 12 has only docker-compose 1.29, and the README uses `docker compose`.
+# Debian 12 has no package for Compose 2 or later.
 install_compose() {
   docker compose version >/dev/null 2>&1 && return
   install_from_conda docker-compose 5.5.1

@@ -24,6 +24,38 @@ def put_docker(monkeypatch: pytest.MonkeyPatch, directory: Path, **changes: str)
     monkeypatch.setenv("PATH", str(directory))
 
 
+def put_standalone_compose(directory: Path, version: str) -> None:
+    """Add a fake `docker-compose` that prints this version."""
+    program = directory / "docker-compose"
+    program.write_text(f"#!{os.path.realpath('/bin/sh')}\necho {version}\n")
+    program.chmod(0o755)
+
+
+@pytest.mark.parametrize("version", ["2.26.1-4", "v2.0.1", "5.5.1", "10.0.0"])
+def test_standalone_compose_is_used_without_plugin(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, version: str
+) -> None:
+    put_docker(monkeypatch, tmp_path, compose_version="exit 1")
+    put_standalone_compose(tmp_path, version)
+    assert ContainerEngine.find().compose == ("docker-compose",)
+
+
+def test_standalone_compose_1_is_rejected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    put_docker(monkeypatch, tmp_path, compose_version="exit 1")
+    put_standalone_compose(tmp_path, "1.29.2")
+    with pytest.raises(UsageError) as raised:
+        ContainerEngine.find()
+    assert str(raised.value) == "docker-compose 1.29.2 is too old: install Compose 2 or later"
+
+
+def test_plugin_is_preferred_to_standalone_compose_1(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    put_docker(monkeypatch, tmp_path)
+    put_standalone_compose(tmp_path, "1.29.2")
+    assert ContainerEngine.find().compose == ("docker", "compose")
+
+
 def test_engine_is_found_when_all_prerequisites_are_met(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

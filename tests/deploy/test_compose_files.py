@@ -35,7 +35,7 @@ def test_single_variable_sets_raft_protocol_on_all_servers() -> None:
 
 def test_services_have_only_what_podman_compose_passes_on() -> None:
     for service in services_of("docker-compose.yml"):
-        # Podman rejects `if_not_present`, and docker-compose 1.29 its synonym `missing`.
+        # Podman rejects `if_not_present`.
         assert service.get("pull_policy") in (None, "never")
         assert "healthcheck" in service  # Its --wait ignores the image's.
 

@@ -34,7 +34,6 @@ COMMAND_TIMEOUT = 300.0
 _LINE_BYTES_MAX = 65_536
 _SHORT_ID = re.compile(rb"(?<![\w-])[0-9a-f]{12}\b")
 _PROJECT_LABEL = "com.docker.compose.project"
-_COMPOSE_COMMANDS = (("docker", "compose"), ("docker-compose",))
 _CONFINED = ("--cap-drop=ALL", "--read-only", "--user=0", "--no-healthcheck", "--log-driver=none")
 _RESOURCES = (
     # Listing, identifier and removal. Containers go before the networks and volumes that they use.
@@ -99,6 +98,27 @@ def agent_image() -> str:
     return os.environ.get("SWIMNOMAD_IMAGE") or "swimnomad"
 
 
+def _find_compose() -> tuple[str, ...]:
+    """Return the Compose command: Docker's plug-in if it is installed, or the standalone program.
+
+    Raises:
+        UsageError: If neither is installed, or the standalone program is older than version 2.
+    """
+    if _succeeds("docker", "compose", "version"):
+        return ("docker", "compose")
+    remedy = "install Compose 2 or later"
+    try:
+        answer = _query("docker-compose", "version", "--short")
+    except OSError, subprocess.TimeoutExpired:
+        answer = None
+    if answer is None or answer.returncode != 0:
+        raise UsageError(f"Docker Compose is missing: {remedy}")
+    version = answer.stdout.decode(errors="replace").strip()
+    if version.startswith("1."):
+        raise UsageError(f"docker-compose {version} is too old: {remedy}")
+    return ("docker-compose",)
+
+
 class ContainerEngine(Value, frozen=True):
     """A running Docker engine, with the Compose command and agent image to use."""
 
@@ -113,12 +133,7 @@ class ContainerEngine(Value, frozen=True):
             UsageError: If one of them is missing. The message explains how to get it.
         """
         check_engine()
-        compose = next((words for words in _COMPOSE_COMMANDS if _succeeds(*words, "version")), None)
-        if compose is None:
-            raise UsageError(
-                "Docker Compose is missing: install Compose v2 (`docker compose`) or "
-                "docker-compose 1.29"
-            )
+        compose = _find_compose()
         image = agent_image()
         if not _succeeds("docker", "image", "inspect", image):
             raise UsageError(

@@ -43,11 +43,38 @@ class UsageError(SwimnomadError):
     """
 
 
+class OutOfRange(UsageError):
+    """The value of a field is not between `low` and `high`."""
+
+    def __init__(self, field: str, value: float, low: float, high: float) -> None:
+        super().__init__(field, value, low, high)
+        self.field, self.value, self.low, self.high = field, value, low, high
+
+    def __str__(self) -> str:
+        return f"{self.field} must be {self.low:g} to {self.high:g}, got {self.value:g}"
+
+
 class ConfigError(UsageError):
     """A configuration file, scenario file, flag or environment variable is invalid.
 
     The message gives the file, line and key where known, and the expected and actual values.
     """
+
+
+class MalformedDocument(ConfigError):
+    """A document cannot be decoded or parsed.
+
+    Attributes:
+        location: The document's name, with the line and column where they are known.
+        problem: The message without the location.
+    """
+
+    def __init__(self, location: str, problem: str) -> None:
+        super().__init__(location, problem)
+        self.location, self.problem = location, problem
+
+    def __str__(self) -> str:
+        return f"{self.location}: {self.problem}"
 
 
 class KeyringError(UsageError):

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swimnomad.base.names import Value, host_of_ip, ip_of_host
-from swimnomad.errors import UsageError
+from swimnomad.errors import OutOfRange, UsageError
 
 Transport = Literal["udp", "tcp"]
 Direction = Literal["in", "out", "both"]
@@ -595,7 +595,7 @@ def _flip_bit(data: bytes, rng: random.Random) -> bytes:
 
 def _check_range(field: str, value: float, low: float, high: float) -> None:
     if not low <= value <= high:  # Also rejects NaN.
-        raise UsageError(f"{field} must be {low:g} to {high:g}, got {value:g}")
+        raise OutOfRange(field, value, low, high)
 
 
 def check_sides(first: Iterable[str], second: Container[str]) -> None:

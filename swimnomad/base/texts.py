@@ -12,7 +12,7 @@ from types import ModuleType
 import webencodings
 
 from swimnomad.base.inputs import note_input
-from swimnomad.errors import ConfigError
+from swimnomad.errors import ConfigError, MalformedDocument
 
 SAVE_AS = "save the file as UTF-8"
 _GZIP_MAGIC = b"\x1f\x8b"
@@ -33,7 +33,7 @@ def decode_text(data: bytes, source: object) -> str:
     PowerShell's `>` writes UTF-16, as does Notepad when saving as "Unicode".
 
     Raises:
-        ConfigError: If decoding fails. The message names `source` and the line.
+        MalformedDocument: If decoding fails. The message names `source` and the line.
     """
     try:
         text = plain_lines(webencodings.decode(data, "utf-8", "strict")[0])
@@ -41,10 +41,10 @@ def decode_text(data: bytes, source: object) -> str:
         before = error.object[: error.start].decode(error.encoding)
         line, found = plain_lines(before).count("\n") + 1, error.object[error.start : error.end]
         problem = f"invalid {error.encoding[:6].upper()} bytes ({found[:4].hex()}); {SAVE_AS}"
-        raise ConfigError(f"{source}:{line}: {problem}") from None
+        raise MalformedDocument(f"{source}:{line}", problem) from None
     if "\0" in text:  # Probably UTF-16 without a byte order mark.
         line = text.count("\n", 0, text.index("\0")) + 1
-        raise ConfigError(f"{source}:{line}: the file contains NUL characters; {SAVE_AS}")
+        raise MalformedDocument(f"{source}:{line}", f"the file contains NUL characters; {SAVE_AS}")
     return text
 
 

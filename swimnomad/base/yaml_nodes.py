@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 from swimnomad.base.texts import decode_text, foreign_syntax_in
-from swimnomad.errors import ConfigError
+from swimnomad.errors import MalformedDocument
 
 TEXT_BYTES_MAX = 1024 * 1024
 VALUES_MAX = 100_000
@@ -124,15 +124,15 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
         what: The kind of document, for error messages.
 
     Raises:
-        ConfigError: If it is not YAML, is not a mapping, or exceeds a limit.
+        MalformedDocument: If it is not YAML, is not a mapping, or exceeds a limit.
     """
     if len(data) > TEXT_BYTES_MAX:
-        raise ConfigError(f"{source}: expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
+        raise MalformedDocument(source, f"expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
     document = decode_text(data, source)
     with _syntax_errors(document, source):
         root = _root_of(document)
     if not isinstance(root, yaml.MappingNode):
-        raise ConfigError(f"{source}:1: {what} must be a mapping of keys to values")
+        raise MalformedDocument(f"{source}:1", f"{what} must be a mapping of keys to values")
     return root
 
 
@@ -147,7 +147,7 @@ def compose_all(text: str, source: str) -> list[yaml.Node]:
     """Return the root of each document in a YAML stream.
 
     Raises:
-        ConfigError: If it is not YAML, or exceeds a limit.
+        MalformedDocument: If it is not YAML, or exceeds a limit.
     """
     with _syntax_errors(text, source):
         composer, roots = _LimitedComposer(_TabParser(text)), []
@@ -158,19 +158,19 @@ def compose_all(text: str, source: str) -> list[yaml.Node]:
 
 @contextmanager
 def _syntax_errors(document: str, source: str) -> Iterator[None]:
-    """Convert the parser's exceptions to `ConfigError`."""
+    """Convert the parser's exceptions to `MalformedDocument`."""
     try:
         yield
     except _LimitReached as error:
         line, text = error.args
-        raise ConfigError(f"{source}:{line + 1}: {text}") from None
+        raise MalformedDocument(f"{source}:{line + 1}", text) from None
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark
         line, column = (mark.line + 1, mark.column + 1) if mark else (1, 1)
         problem = _explain(str(error.problem), document, line)
-        raise ConfigError(f"{source}:{line}:{column}: not YAML: {problem}") from None
+        raise MalformedDocument(f"{source}:{line}:{column}", f"not YAML: {problem}") from None
     except yaml.YAMLError as error:
-        raise ConfigError(f"{source}: not YAML: {error}") from None
+        raise MalformedDocument(source, f"not YAML: {error}") from None
 
 
 def plain_bool(node: yaml.Node) -> bool | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from typing import NamedTuple
 
 from swimnomad.errors import ConfigError
 
@@ -9,27 +10,38 @@ ERRORS_MAX = 20
 """Number of errors after which reading stops."""
 
 
+class FileError(NamedTuple):
+    """One error in a file. `problem` starts with the key of the invalid value."""
+
+    source: str
+    line: int
+    problem: str
+
+    def __str__(self) -> str:
+        return f"{self.source}:{self.line}: {self.problem}"
+
+
 class InvalidFile(ConfigError):
     """One or more errors in a file. The text has one line per error, in file order.
 
     Attributes:
-        errors: Line number and full message of each error.
+        errors: The errors, sorted by line.
     """
 
-    def __init__(self, errors: Iterable[tuple[int, str]]) -> None:
-        self.errors = sorted(errors, key=lambda error: error[0])[:ERRORS_MAX]
+    def __init__(self, errors: Iterable[FileError]) -> None:
+        self.errors = sorted(errors, key=lambda error: error.line)[:ERRORS_MAX]
         super().__init__(self.errors)
 
     def __str__(self) -> str:
         """Return the messages, one per line."""
-        return "\n".join(message for _, message in self.errors)
+        return "\n".join(map(str, self.errors))
 
 
 class Errors:
     """The errors found so far in independent parts of a file."""
 
     def __init__(self) -> None:
-        self._found: list[tuple[int, str]] = []
+        self._found: list[FileError] = []
 
     @contextmanager
     def collect(self) -> Iterator[None]:

@@ -21,12 +21,12 @@ from swimnomad.base.node_names import common_prefix, names_besides
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_bool
-from swimnomad.errors import ConfigError
+from swimnomad.errors import ConfigError, MalformedDocument
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
-from swimnomad.scenario.files.errors import Errors, read_each
+from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.programs import with_default_timings
 from swimnomad.scenario.files.reading import Reader, parse_or, show
 from swimnomad.scenario.files.role_names import with_role_names
@@ -178,8 +178,12 @@ def _in_one_line() -> Iterator[None]:
     """Remove file names and line numbers from errors, for input that is not in a file."""
     try:
         yield
-    except ConfigError as error:
-        texts = (line.partition(": ")[2].lstrip(".: ") for line in str(error).split("\n"))
+    except MalformedDocument as error:
+        # The parser's message for a control character has its position on a second line.
+        raise ConfigError(error.problem.splitlines()[0]) from None
+    except InvalidFile as error:
+        # The key of the top level is empty, which leaves a separator at the start.
+        texts = (one.problem.lstrip(".: ") for one in error.errors)
         raise ConfigError("; ".join(texts)) from None
 
 

@@ -11,7 +11,6 @@ The type annotations of the scenario classes drive the conversion:
 YAML's own booleans and dates are ignored: a scalar stays text until a type asks for something else.
 """
 
-import re
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping
@@ -28,11 +27,11 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
-from swimnomad.errors import KeyringError, UsageError
+from swimnomad.errors import KeyringError, OutOfRange, UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.product import Product
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
-from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
+from swimnomad.scenario.files.errors import Errors, FileError, InvalidFile, read_each
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.spec.problem import Problem, fields_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Share
@@ -134,7 +133,7 @@ class Reader:
 
     def _error(self, line: int, key: str, text: str) -> InvalidFile:
         problem = printable(redact(f"{key}: {text}"))
-        return InvalidFile([(line, f"{self.source}:{line}: {problem}")])
+        return InvalidFile([FileError(self.source, line, problem)])
 
     def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
         """Return the values of a mapping by key. An empty value is an empty mapping."""
@@ -330,7 +329,7 @@ class Reader:
             return parse(node.value)
         except InvalidFile as error:  # from a file that this value names
             line = node.start_mark.line + 1
-            nested = (self._error(line, key, message).errors[0] for _, message in error.errors)
+            nested = (self._error(line, key, str(one)).errors[0] for one in error.errors)
             raise InvalidFile(nested) from None
         except UsageError as error:
             self.fail(node, key, str(error))
@@ -437,19 +436,18 @@ class Reader:
         """Raise an error if a distribution or bandwidth parameter is out of range."""
         try:
             value.validate("")
-        except UsageError as error:
-            match = _OUT_OF_RANGE.fullmatch(str(error))
-            if match is None:
-                self.fail(node, key, str(error))
-            field, allowed, found = match.groups()
+        except OutOfRange as error:
+            field = error.field.removeprefix(".")
             place, unit = _PLACES.get(field, field.removeprefix("values")), ""
             if isinstance(value, Latency):
                 place = "" if value.kind == "constant" else place
                 unit = "" if (field, value.kind) in _BARE else " s"
-            self.fail(node, f"{key}{place}", f"expected {allowed}{unit}, got {found}{unit}")
+            allowed = f"{error.low:g} to {error.high:g}{unit}"
+            self.fail(node, f"{key}{place}", f"expected {allowed}, got {error.value:g}{unit}")
+        except UsageError as error:
+            self.fail(node, key, str(error))
 
 
-_OUT_OF_RANGE = re.compile(r"\.(\S+) must be (\S+ to \S+), got (\S+)")
 _PLACES = {"a": "[0]", "b": "[1]", "rate": ".rate", "queue_bytes": ".queue"}
 """The key suffix in scenario files for each field of a latency or bandwidth."""
 _BARE = (("b", "lognormal"), ("b", "pareto"))

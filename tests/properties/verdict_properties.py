@@ -187,7 +187,7 @@ def later_step(trial):
     violated = [
         expectation
         for expectation, check in zip(trial.scenario.expect, trial.checks, strict=True)
-        if check.outcome == "failed" and _is_violation(expectation, trial.scenario)
+        if check.outcome == "failed" and _is_violation(expectation, trial)
     ]
     if not violated:
         return
@@ -220,10 +220,13 @@ def _has_own_limit(expectation):
     return getattr(expectation.args, "within", None) is not None
 
 
-def _is_violation(expectation, scenario):
+def _is_violation(expectation, trial):
     """Return whether a failure is about the past, and not about the state at the end of the run."""
     if expectation.within is not None:
-        return bool(scenario.steps)  # Otherwise the limit would count from the added step.
+        # Without `of`, the limit would count from the added step. So `_with_explicit_steps` names
+        # the last step, which means the same only if there is one and no step has failed.
+        has_failed_step = any(check.name.startswith("step ") for check in trial.result.checks)
+        return bool(expectation.of or (trial.scenario.steps and not has_failed_step))
     if expectation.at is not None or expectation.always or _has_own_limit(expectation):
         return True
     can_still_happen = expectation.args.KIND in ("state", "news", "story")

@@ -33,6 +33,11 @@ def test_openapi_details_refer_to_existing_routes() -> None:
     assert set(DETAILS) <= routes
 
 
+def test_unhealthy_region_is_described_as_json() -> None:
+    operation = describe_api(ENDPOINTS)["paths"]["/v1/operator/autopilot/health"]["get"]
+    assert operation["responses"]["429"]["content"] == operation["responses"]["200"]["content"]
+
+
 @pytest.mark.slow
 async def test_read_responses_match_openapi_schema() -> None:
     """Writes are skipped: they could join a randomly generated address."""

@@ -105,7 +105,8 @@ class Detail(NamedTuple):
     """OpenAPI details that a route does not declare itself.
 
     `below` is the subpath that the route's handler parses, if any. `answer` is the JSON type of the
-    response with `status`, or None if the response is not JSON.
+    response with `status`, or None if the response is not JSON. `unhealthy_status` is the status
+    with which the same JSON reports bad health, if there is one.
     """
 
     parameters: tuple[str, ...] = ("pretty",)
@@ -114,6 +115,7 @@ class Detail(NamedTuple):
     methods: tuple[str, ...] = ()
     summary: str = ""
     status: int = 200
+    unhealthy_status: int | None = None
 
 
 _KEY = Detail((), answers.Keys, methods=WRITE)
@@ -154,7 +156,9 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
         Detail(READ, AutopilotConfig, methods=GET),
         Detail(("cas", "region"), bool, methods=WRITE),
     ),
-    "/v1/operator/autopilot/health": (Detail(READ, RegionHealth, methods=GET),),
+    "/v1/operator/autopilot/health": (
+        Detail(READ, RegionHealth, methods=GET, unhealthy_status=429),
+    ),
     "/v1/operator/snapshot": (
         Detail(("region", "stale"), None, methods=GET, summary="Save a snapshot of the state."),
         Detail(("region",), None, methods=WRITE, summary="Restore the state from a snapshot."),
@@ -426,6 +430,9 @@ def _operation(
     done: Json = {"description": "Done."}
     if detail.answer is not None:
         done["content"] = {"application/json": {"schema": schema_of(detail.answer)}}
+    responses = {str(detail.status): done}
+    if detail.unhealthy_status:
+        responses[str(detail.unhealthy_status)] = done | {"description": "Not healthy."}
     body = BODIES.get(path) if method in WRITE else None
     return {
         "operationId": f"{method.lower()} {path}",
@@ -433,7 +440,7 @@ def _operation(
         "parameters": parameters,
         **({"requestBody": _request_body(body, schema_of)} if body else {}),
         "responses": {
-            str(detail.status): done,
+            **responses,
             "default": {
                 "description": "An error message.",
                 # Binary if the message echoes control characters from the request.

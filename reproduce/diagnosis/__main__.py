@@ -9,24 +9,17 @@ from pathlib import Path
 
 from reproduce.diagnosis.consul import CONSUL_FAULTS, record, symptom_lines
 from reproduce.diagnosis.fresh import TRIALS, grade
-from reproduce.diagnosis.incidents import FAULTS, simulate
+from reproduce.diagnosis.incidents import FAULTS
+from reproduce.diagnosis.jobs import diagnose_seed, diagnose_varied
 from reproduce.diagnosis.recorded import MIXED, recorded_incidents, single_logs
 from reproduce.diagnosis.scoring import Diagnosed, Incident, calibration, diagnose, summary
-from reproduce.diagnosis.varied import VIEWS, varied
+from reproduce.diagnosis.varied import VIEWS
 from reproduce.effort import Effort, jobs_default
-
-
-def _diagnose_seed(seed: int) -> Diagnosed:
-    return diagnose(simulate(seed))
-
-
-def _diagnose_varied(seed: int) -> dict[str, list[Diagnosed]]:
-    return {view: list(map(diagnose, incidents)) for view, incidents in varied(seed).items()}
 
 
 def _calibrate(seeds: range, jobs: int) -> bool:
     """Print a table for each view of the incidents, and return whether all meet the targets."""
-    results, are_met = Effort(jobs=jobs).spread(_diagnose_varied, seeds), True
+    results, are_met = Effort(jobs=jobs).spread(diagnose_varied, seeds), True
     for view in VIEWS:
         diagnosed = [part for result in results for part in result[view]]
         table, is_met = calibration(diagnosed)
@@ -84,7 +77,7 @@ def main() -> None:
         # One seed in each round of causes has no fault.
         count = round(given.incidents * len(FAULTS) / (len(FAULTS) - 1))
         seeds = range(given.seed, given.seed + count)
-        _print(Effort(jobs=given.jobs).spread(_diagnose_seed, seeds))
+        _print(Effort(jobs=given.jobs).spread(diagnose_seed, seeds))
     elif given.command == "calibration":
         seeds = range(given.seed, given.seed + given.incidents)
         is_met = _calibrate(seeds, given.jobs)

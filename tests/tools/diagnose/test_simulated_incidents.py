@@ -1,5 +1,9 @@
 """Diagnosis rules applied to simulator logs."""
 
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
 from reproduce.diagnosis.incidents import FAULTS, simulate
@@ -149,3 +153,13 @@ def test_address_change_of_dskit_is_reproduced_with_fixed_names():
     incident = incident_of(logs, analyse(logs))
     assert [finding.cause for finding in incident.findings] == ["address-change"]
     assert incident.scenario.cluster.overrides == {"randomize_node_name": False}
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize("command", ["simulated", "calibration"])
+def test_measurement_runs_in_several_processes(command):
+    words = [sys.executable, "-m", "reproduce.diagnosis", command, "--incidents=3", "--jobs=2"]
+    done = subprocess.run(words, cwd=Path(__file__).parents[3], capture_output=True, text=True)
+    assert "Traceback" not in done.stderr
+    assert "high" in done.stdout

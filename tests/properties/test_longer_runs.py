@@ -19,7 +19,7 @@ import yaml
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from tests.cpu_budget import OverBudget
+from tests.cpu_budget import OverBudget, cpu_budget
 from tests.properties.schema_scenarios import random_draft
 from tests.properties.verdict_properties import (
     NOT_AVAILABILITY,
@@ -108,6 +108,16 @@ def save(document, path):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(yaml.safe_dump(document, default_flow_style=None, sort_keys=False, width=100))
     return path
+
+
+def test_budget_that_ends_in_a_finalizer_is_raised_afterwards():
+    class Spinning:
+        def __del__(self):
+            while True:
+                pass
+
+    with pytest.raises(OverBudget), cpu_budget(0.01):
+        Spinning()
 
 
 def report(seed, options, counts):

@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Any
 
 import swimnomad
+from swimnomad.scenario.results.measures import all_figures
 from swimnomad.scenario.results.result import Result, declared_figures
 
 INTRODUCTION = """# Python API
@@ -43,6 +44,9 @@ def entry(name: str) -> Iterator[str]:
         elif fields := annotated_fields(value):
             yield code("\n".join(fields))
         yield from prose(vars(value).get("__doc__") or "")
+        for kind in all_figures() if value is Result else ():
+            yield code("\n".join(annotated_fields(kind)))
+            yield from prose(kind.__doc__ or "")
         yield from members(name, value)
     elif type(value).__module__.startswith("swimnomad."):
         yield from prose(inspect.getdoc(value) or "")
@@ -62,7 +66,7 @@ def annotated_fields(kind: type) -> list[str]:
                 text = " ".join(ast.literal_eval(below.value).split())
                 lines += textwrap.wrap(text, 100, initial_indent="# ", subsequent_indent="# ")
             name, annotation = ast.unparse(field.target), field.annotation
-            if kind is Result and name in declared_figures():
+            if kind in (Result, *all_figures()) and name in declared_figures():
                 assert isinstance(annotation, ast.Subscript)
                 assert isinstance(annotation.slice, ast.Tuple)
                 annotation = annotation.slice.elts[0]

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from reproduce.load import cases
 from reproduce.load.cases import CASES, Burst, Figures, RingFault, Steady
 from reproduce.load.simulated import simulate
-from swimnomad.scenario.facts.ring import SAMPLE_INTERVAL
+from swimnomad.features.ring.facts import SAMPLE_INTERVAL
 
 RECORDED = Path(__file__).with_name("recorded.json")
 CPU_FACTOR = 1.5

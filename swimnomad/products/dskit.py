@@ -158,6 +158,7 @@ DSKIT = Product(
         grows_on_streams=False,
     ),
     dskit=True,
+    features=("ring",),
     ingesters=Ingesters(
         directory_at=(
             ("ingester.wal.dir", "-ingester.wal-dir"),

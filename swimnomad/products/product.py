@@ -274,6 +274,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Whether `sim/cpu_limit.py` predicts the real program's CPU time within a factor of 1.5."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
+    features: tuple[str, ...] = ()
+    """The features of scenarios that simulate what it does besides membership."""
     dskit: bool = False
     """Whether it is built on Grafana's dskit, with its hash rings, flags and packet writers."""
     ingesters: Ingesters | None = None

@@ -15,8 +15,9 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import all_steps
 from swimnomad.scenario.steps.links import LossStep
-from swimnomad.scenario.steps.loops import all_steps, minimum_length
+from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.sim.model_limits import is_compiled
 
 GOSSIP_COST = 1e-4
@@ -64,8 +65,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
         return seconds
     storm = storm_of(scenario)
     updates = sum(step.updates for step in steps)
-    if cluster.has_ring:
-        updates += round(seconds * nodes / cluster.agent_values["heartbeat_period"])
+    updates += round(seconds * nodes * cluster.background_rate)
     if on == "model":
         starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST

@@ -202,7 +202,8 @@ def build_run[B: Backend](
     scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[EventStream], B]
 ) -> Run[B]:
     """Return a run whose cluster has not been started yet."""
-    stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
+    timing, features = probe_timing(scenario), scenario.features
+    stream = EventStream(timing, options.watched_by, options.on_progress, features)
     kind: type[Run[B]] = Run
     if scenario.drill:
         kind = DrillRun
@@ -215,6 +216,7 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
     make_backend = partial(
         SimBackend,
         seed=seed,
+        features=scenario.cluster.features,
         journal_path=options.journal_path,
         observe=options.observe,
         has_journal=options.has_journal,

@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal, Self, Unpack, get_args
 
-import msgspec
 lazy import httpx
 
 from swimnomad.base.inputs import files_read
@@ -24,7 +23,7 @@ from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.masking import shareable_yaml
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, flat_fields
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
@@ -433,7 +432,7 @@ class Cluster(StepMethods[StepResult]):
             return self._session.step(spec)
 
     def _page(self) -> str:
-        ending = Ending(self.now, msgspec.to_builtins(self.result()))
+        ending = Ending(self.now, flat_fields(self.result()))
         header = header_of(self._script.setup, self._driver.on, self._seed)
         return make_page(RunRecord(header, tuple(self._driver.report_lines()), ending))
 

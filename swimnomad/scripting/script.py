@@ -4,14 +4,13 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.expect import CONDITIONS
+from swimnomad.scenario.expect import is_condition
 from swimnomad.scenario.expect.views import AgreeCheck
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.check import Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, TimedStep
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, TimedStep, all_steps
 
 PLACES = 9
 """Decimal places of a time, which remove the rounding errors of the simulated clock."""
@@ -121,7 +120,7 @@ class Script:
     def _can_await(self, expectation: Expectation) -> bool:
         """Return whether a check is a condition that cannot be met before the last step acts."""
         check = expectation.args
-        if not self.actions or expectation.word not in CONDITIONS:
+        if not self.actions or not is_condition(expectation.word):
             return False
         step = self.actions[-1].step
         if step.background or step.args.period:

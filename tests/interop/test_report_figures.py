@@ -11,7 +11,7 @@ import trio
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.spec.units import show_seconds
 from tests.interop.browser import Tab, open_tab
 from tests.interop.test_report_page import CLOSE_CALLS, LIMIT, open_page_of, text_of
@@ -118,7 +118,7 @@ async def assert_close_calls(tab: Tab, result: dict) -> None:
         number, unit = rows[0][5].split()
         left = float(number) / {"s": 1, "ms": 1000}[unit]
         assert left == pytest.approx(call["left_s"], rel=0.006, abs=0.001)
-        noun = FAULT_NOUNS.get(call["fault"], "no direct cause")
+        noun = fault_noun(call["fault"], "no direct cause")
         assert any(row[0] == call["member"] and noun in row[6] for row in rows)
 
 

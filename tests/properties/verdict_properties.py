@@ -15,7 +15,7 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import RECURRENCES, load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import all_steps
 from tests.cpu_budget import cpu_budget
 from tests.properties.schema_keys import subkeys
 from tests.properties.schema_scenarios import CHECK, Draft

@@ -3,6 +3,7 @@
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.features.updates.steps import BroadcastStep
 from swimnomad.protocol.wire.describe import describe
 from swimnomad.protocol.wire.messages import (
     Ack,
@@ -23,7 +24,6 @@ from swimnomad.scenario.backends.shared.message_texts import label_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
-from swimnomad.scenario.steps.broadcast import BroadcastStep
 from swimnomad.scenario.steps.links import (
     BlockStep,
     CorruptStep,

@@ -1,6 +1,6 @@
 """The checks of the scenario language, by name. Each is a subclass of `CheckKind`.
 
-Start with `views.py`. To add a check, add a class to one of these modules.
+Start with `views.py`. To add a check, add a class to one of these modules, or to a feature.
 """
 
 from swimnomad.scenario.expect import (
@@ -10,16 +10,19 @@ from swimnomad.scenario.expect import (
     nodes,
     programs,
     servers,
-    updates,
     views,
 )
 from swimnomad.scenario.steps.base.check import CheckKind
-from swimnomad.scenario.steps.base.keywords import by_word
+from swimnomad.scenario.steps.base.keywords import Vocabulary
 
-CHECKS = by_word(CheckKind, views, failures, messages, updates, load, nodes, servers, programs)
-CONDITIONS = [
-    word
-    for word, kind in CHECKS.items()
-    if kind.KIND in ("state", "news") or kind is failures.DetectedCheck
-]
-"""Checks that a step can wait for."""
+CHECKS = Vocabulary(CheckKind, "checks", views, failures, messages, load, nodes, servers, programs)
+
+
+def is_condition(word: str) -> bool:
+    """Return whether a step can wait for the check with this name."""
+    return CHECKS[word].KIND in ("state", "news") or CHECKS[word] is failures.DetectedCheck
+
+
+def conditions() -> list[str]:
+    """Return the names of the checks that a step can wait for."""
+    return list(filter(is_condition, CHECKS))

@@ -1,7 +1,7 @@
 """Formats flaps as a summary sentence and as a per-node table."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 
 from swimnomad.base.prose import all_of, plural, some_names, times
 from swimnomad.scenario.facts.faults import NETWORK_LOSS, NETWORK_STALL
@@ -10,14 +10,16 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps import STEPS
 
 CAUSES_MAX = 2
-FAULT_NOUNS: Mapping[str, str] = {
-    **{word: kind.NOUN for word, kind in STEPS.items() if kind.NOUN},
-    NETWORK_LOSS.word: "packet loss",
-    NETWORK_STALL.word: "a network stall",
-}
-"""The display name of each fault, by step keyword."""
+_NETWORK_NOUNS = {NETWORK_LOSS.word: "packet loss", NETWORK_STALL.word: "a network stall"}
 NO_OTHER_FLAPS = "no other node flapped"
 NameNodes = Callable[[Sequence[str]], str]
+
+
+def fault_noun(word: str, default: str = "") -> str:
+    """Return the display name of a fault, such as `a partition`, by the name of its step."""
+    if word in _NETWORK_NOUNS:
+        return _NETWORK_NOUNS[word]
+    return (STEPS[word].NOUN if word in STEPS else "") or default
 
 
 def describe_flaps(flaps: Sequence[Flap]) -> str:
@@ -77,7 +79,7 @@ def describe_fault(fault: str | None, node: str | None, start: float | None) -> 
         return "no direct cause"
     where = f" on {node}" if node else ""
     when = "" if start is None else f", starting at {show_seconds(start)}"
-    return f"{FAULT_NOUNS.get(fault, fault)}{where}{when}"
+    return f"{fault_noun(fault, fault)}{where}{when}"
 
 
 def _by_cause(flaps: Sequence[Flap]) -> list[list[Flap]]:
@@ -135,7 +137,7 @@ def _observers(group: Sequence[Flap]) -> str:
 def _cause(flap: Flap, *, has_ended: bool) -> str:
     if flap.fault is None:  # A fault on a third node may still have started the suspicion.
         return "with no direct cause"
-    fault, step = FAULT_NOUNS.get(flap.fault, flap.fault), STEPS.get(flap.fault)
+    fault, step = fault_noun(flap.fault, flap.fault), STEPS.get(flap.fault)
     if flap.fault_node not in (None, flap.node):
         fault = f"{fault} on {flap.fault_node}"
     elif step and (own_words := step.FLAP_AFTER if has_ended else step.FLAP_DURING):

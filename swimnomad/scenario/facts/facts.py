@@ -5,7 +5,7 @@ The facts are a function of the run's events: what the steps did, and what the n
 whatever the backend.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from types import MethodType
 from typing import Any
 
@@ -25,19 +25,28 @@ from swimnomad.scenario.facts.nodes import NodeTable
 from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.queues import Queues
 from swimnomad.scenario.facts.raft import RaftStates
-from swimnomad.scenario.facts.ring import Ring
 from swimnomad.scenario.facts.samples import Samples
 from swimnomad.scenario.facts.steps import StepEffects
 from swimnomad.scenario.facts.tags import MemberTags
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import SUBSCRIPTIONS, Aspect, Change
-from swimnomad.scenario.facts.updates import Updates
+from swimnomad.scenario.spec.features import declared, feature_of
+
+
+class FeatureTopic:
+    """Base class for the topics of features. They get each event after the engine's topics."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._nodes, self._faults = facts.nodes, facts.faults
 
 
 class Facts:
-    """The topics of one run. A new topic needs only an attribute here."""
+    """The topics of one run: the engine's as attributes, and those of features through `of`."""
 
-    def __init__(self, timing: ProbeTiming, timeline: Timeline) -> None:
+    def __init__(
+        self, timing: ProbeTiming, timeline: Timeline, features: Container[str] = ()
+    ) -> None:
+        self.timeline = timeline
         self.clients = NomadClients()
         self.nodes = nodes = NodeTable(timeline, self.clients)
         self.lists = lists = MemberLists(timeline, nodes)
@@ -53,18 +62,35 @@ class Facts:
         self.deliveries = Deliveries(timeline, nodes)
         self.tags = MemberTags(timeline)
         self.queues = Queues(faults)
-        self.updates = Updates()
-        self.ring = Ring(nodes, faults)
         self.samples = Samples()
         self.steps = StepEffects()
         self.apps = Applications()
 
         self._handlers: dict[type, list[Callable[[Any], Change | None]]] = {}
         self._aspects: dict[type, tuple[Aspect, ...]] = {}
+        self._of_features: dict[type, Any] = {}
         for topic in list(vars(self).values()):
-            for handler, kind, aspects in SUBSCRIPTIONS.get(type(topic).__name__, ()):
-                self._handlers.setdefault(kind, []).append(MethodType(handler, topic))
-                self._aspects[kind] = (*self._aspects.get(kind, ()), *aspects)
+            self._subscribe(topic)
+        for kind in declared(FeatureTopic, "facts", features):
+            self.of(kind)
+
+    def of[Topic: FeatureTopic](self, kind: type[Topic]) -> Topic:
+        """Return a topic of a feature. Unless the run started with that feature, it starts now."""
+        topic: Topic | None = self._of_features.get(kind)
+        if topic is None:
+            topic = self._of_features[kind] = kind(self)
+            self._subscribe(topic)
+        return topic
+
+    @property
+    def features(self) -> set[str]:
+        """The features that have a topic in this run."""
+        return set(map(feature_of, self._of_features))
+
+    def _subscribe(self, topic: object) -> None:
+        for handler, kind, aspects in SUBSCRIPTIONS.get(type(topic).__name__, ()):
+            self._handlers.setdefault(kind, []).append(MethodType(handler, topic))
+            self._aspects[kind] = (*self._aspects.get(kind, ()), *aspects)
 
     def aspects_of(self, event: RunEvent) -> tuple[Aspect, ...]:
         """Return what an event is about to change, as far as checks can read it."""

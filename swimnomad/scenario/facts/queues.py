@@ -16,7 +16,6 @@ from swimnomad.scenario.facts.events import StartedConverged, StepStarted
 from swimnomad.scenario.facts.faults import FaultLog
 from swimnomad.scenario.facts.nodes import ProcessChanged
 from swimnomad.scenario.facts.topic import on
-from swimnomad.scenario.facts.updates import COUNT_INTERVAL, UpdatesCounted
 
 QUEUE_NAMES: tuple[QueueName, ...] = get_args(QueueName)
 NOTABLE_DEPTH = 16
@@ -27,8 +26,20 @@ TREND_DEPTH_MIN = 8
 """The depth from which a queue that rises throughout its load may be growing."""
 GROWTH_PER_QUARTER = 0.1
 """The fraction of its peak that a growing queue adds in each quarter of its load."""
+COUNT_INTERVAL = 1.0
+"""Seconds between a backend's reports while a stream of messages is spreading."""
 LOAD_TIME_MIN = 10.0
 """The seconds of load within which even a queue that keeps up may still be filling."""
+
+
+class LoadSent(RunEvent, frozen=True):
+    """Steps make the nodes send a stream of messages, the latest of them at `last_sent`.
+
+    While those are spreading, this event recurs at least every `COUNT_INTERVAL`.
+    """
+
+    time: float
+    last_sent: float
 
 
 class QueueDepthSeen(RunEvent, frozen=True):
@@ -136,6 +147,8 @@ class Queues:
         self.backlogs: list[Backlog] = []
         """The backlogs that have reached `TREND_DEPTH_MIN`."""
         self._current: dict[QueueName, Backlog] = {}
+        self.has_load = False
+        """Whether there was a `LoadSent`."""
         self._last_load = -math.inf
 
     def peak(self, name: QueueName) -> QueueDepthSeen | None:
@@ -175,8 +188,9 @@ class Queues:
         if self._last_load > -math.inf:  # The initial joins happen once, so they are no load.
             self._note_load(change.time)
 
-    @on(UpdatesCounted)
-    def _on_updates(self, event: UpdatesCounted) -> None:
+    @on(LoadSent)
+    def _on_load(self, event: LoadSent) -> None:
+        self.has_load = True
         if event.last_sent > self._last_load:
             self._note_load(event.last_sent)
 

@@ -1,6 +1,6 @@
 """The one way from the steps and the backend of a run to its checker, facts and sinks."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Any
 
 from swimnomad.protocol.cluster_events import (
@@ -49,9 +49,10 @@ class EventStream:
         timing: ProbeTiming = UNKNOWN_TIMING,
         sink: RunObserver = ignore,
         on_progress: OnProgress = ignore,
+        features: Container[str] = (),
     ) -> None:
         self.timeline = Timeline()
-        self.facts = Facts(timing, self.timeline)
+        self.facts = Facts(timing, self.timeline, features)
         self.checker = CheckInputs()
         self.sink, self.on_progress = sink, on_progress
         self._listeners: dict[type, list[Callable[[Any], None]]] = {}

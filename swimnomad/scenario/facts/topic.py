@@ -5,22 +5,15 @@ That is passed to the other topics like an event, and then to the running checks
 """
 
 from collections.abc import Callable
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, NewType
 
 from swimnomad.base.names import Value
 
-Aspect = Literal[
-    "nodes",
-    "views",
-    "server-views",
-    "raft",
-    "health",
-    "news",
-    "errors",
-    "queues",
-    "updates",
-    "ring",
-]
+FeatureAspect = NewType("FeatureAspect", str)
+Aspect = (
+    Literal["nodes", "views", "server-views", "raft", "health", "news", "errors", "queues"]
+    | FeatureAspect
+)
 """What a check can depend on. `nodes` stands for processes, steps and faults, which all do."""
 Handler = Callable[[Any, Any], "Change | None"]
 

@@ -9,7 +9,7 @@ from swimnomad.base.node_names import common_prefix, numbered_names, real_name, 
 from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
-from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.target_fields import targets_in, with_targets
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
@@ -22,8 +22,7 @@ from swimnomad.scenario.spec.targets import (
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.links import needs_carrier, standing_rules
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import StepKind, all_steps
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
@@ -151,9 +150,9 @@ def ignored_keys(
     given: ScenarioCluster, real: ScenarioCluster, keys: Container[str]
 ) -> Iterator[str]:
     """Yield each of the keys that does not describe the running cluster, in backticks."""
-    for key, field in fields_of(ScenarioCluster).items():
-        differs = getattr(given, field.name) != getattr(real, field.name)
-        if differs and key not in _SHAPE and f"cluster.{key}" in keys:
+    real_values = real.values
+    for key, value in given.values.items():
+        if value != real_values.get(key) and key not in _SHAPE and f"cluster.{key}" in keys:
             yield f"`{key}`"
     if "cluster.config" in keys:
         yield "`config`"

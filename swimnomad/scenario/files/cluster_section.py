@@ -3,8 +3,10 @@
 import logging
 import os
 import re
+from collections.abc import Mapping
 from functools import cache, partial
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import yaml
@@ -15,8 +17,15 @@ from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.nomad import NOMAD
+from swimnomad.scenario.files.errors import read_each
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import (
+    ClusterKeys,
+    ScenarioCluster,
+    cluster_fields,
+    cluster_sections,
+)
+from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.validate_names import duplicate_problems, keyed_names
 lazy from swimnomad.products.configuration.settings import ProductConfig, read_configuration
@@ -38,7 +47,7 @@ def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
         read = partial(_read_named, folder=folder, reader=reader)
         config = reader.quantity(found["config"], "cluster.config", read)
         reader.product = config.product
-    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=("config",))
+    cluster = _read_keys(reader, node, found)
     if config is not None:
         cluster = msgspec.structs.replace(
             cluster,
@@ -76,6 +85,24 @@ def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
     for key, name in keyed_names(merged):
         reader.alias(key, written.get(name, "cluster"))
     return merged
+
+
+def _read_keys(reader: Reader, node: yaml.Node, found: Mapping[str, yaml.Node]) -> ScenarioCluster:
+    """Read the engine's keys and, only if there are others, those of the features."""
+    if found.keys() <= {*fields_of(ScenarioCluster), "config"}:
+        return ScenarioCluster(**reader.values(node, ScenarioCluster, "cluster", others=["config"]))
+    keys = [*cluster_fields(), "config"]
+
+    def read(kind: type[ScenarioCluster | ClusterKeys]) -> dict[str, Any]:
+        own = fields_of(kind)
+        # The engine's section reports the keys that no section has.
+        others = [key for key in (keys if kind is ScenarioCluster else found) if key not in own]
+        return reader.values(node, kind, "cluster", others=others)
+
+    _, *kinds = sections = cluster_sections()
+    own, *values = read_each(sections, read)
+    feature_keys = tuple(kind(**its) for kind, its in zip(kinds, values, strict=True))
+    return ScenarioCluster(**{**own, "feature_keys": feature_keys})
 
 
 def _server_count(cluster: ScenarioCluster) -> int | None:

@@ -10,8 +10,7 @@ from swimnomad.products.consul import LAN_ONLY
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import Places, matching
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import StepKind, all_steps
 
 
 def with_tested_pool(scenario: Scenario) -> Scenario:

@@ -22,7 +22,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, MalformedDocument
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
@@ -37,13 +37,12 @@ from swimnomad.scenario.spec.initial_conditions import Adaptation, AttachedClust
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings, Targets
-from swimnomad.scenario.spec.units import parse_duration
+from swimnomad.scenario.spec.units import is_duration, parse_duration
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep, all_steps
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
-from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.scenario.files.assumed_servers import with_assumed_servers
 lazy from swimnomad.scenario.files.datacenters import with_tested_pool
@@ -401,13 +400,15 @@ class _Parser:
     def _after(self, node: yaml.Node, key: str) -> float | Condition:
         """Parse a duration, a condition name, or a mapping with one condition."""
         is_word = isinstance(node, yaml.ScalarNode) and not is_empty(node)
+        if is_word and is_duration(node.value):
+            return float(self._reader.quantity(node, key, parse_duration))
         if is_word and node.value not in CHECKS:
-            read = parse_or(parse_duration, f"or one of {choices(node.value, CONDITIONS)}")
+            read = parse_or(parse_duration, f"or one of {choices(node.value, conditions())}")
             return float(self._reader.quantity(node, key, read))
         found = self._entry(node, key)
         condition = Condition(self._word("condition", found, CHECKS, (), node, key))
-        if condition.word not in CONDITIONS:
-            text = f"expected one of {', '.join(CONDITIONS)}, got {condition.word}"
+        if not is_condition(condition.word):
+            text = f"expected one of {', '.join(conditions())}, got {condition.word}"
             self._reader.fail(node, key, text)
         return condition
 

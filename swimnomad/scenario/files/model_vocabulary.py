@@ -63,6 +63,8 @@ def model_problems(scenario: Scenario) -> Problems:
     is_encrypted = bool(cluster.overrides.get("encrypt"))
     plain = ScenarioCluster(product=cluster.product, encrypt=is_encrypted, servers=cluster.servers)
     yield from _other_keys(cluster, plain, "cluster", CLUSTER_KEYS)
+    for keys in cluster.feature_keys:
+        yield from _other_keys(keys, type(keys)(), "cluster", CLUSTER_KEYS)
     for name in cluster.overrides:
         if not (
             cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES, *TCP_TYPES, *DSKIT_TYPES)

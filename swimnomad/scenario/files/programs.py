@@ -20,9 +20,9 @@ from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind
+from swimnomad.scenario.steps.base.step import StepKind, all_steps
 from swimnomad.scenario.steps.base.step_traits import Requirement
-from swimnomad.scenario.steps.loops import all_steps, map_steps
+from swimnomad.scenario.steps.loops import map_steps
 
 
 def programs_of(scenario: Scenario) -> list[Program]:

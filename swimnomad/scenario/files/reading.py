@@ -13,7 +13,7 @@ YAML's own booleans and dates are ignored: a scalar stays text until a type asks
 
 import types
 import typing
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache, cached_property, partial
 from itertools import pairwise
 from pathlib import Path
@@ -260,9 +260,19 @@ class Reader:
         kind: type[msgspec.Struct],
         key: str,
         special: Mapping[str, Callable[[_Node, str], object]] | None = None,
-        others: tuple[str, ...] = (),
     ) -> Any:  # noqa: ANN401 - a `kind`
-        """Convert a mapping, or its short form, to a struct.
+        """Convert a mapping, or its short form, to a struct; see `values`."""
+        return kind(**self.values(node, kind, key, special))
+
+    def values(
+        self,
+        node: _Node,
+        kind: type[msgspec.Struct],
+        key: str,
+        special: Mapping[str, Callable[[_Node, str], object]] | None = None,
+        others: Collection[str] = (),
+    ) -> dict[str, Any]:
+        """Return the fields of a struct that a mapping, or its short form, sets.
 
         `special` has the readers of fields whose types this class does not know, and `others`
         are keys that the caller reads.
@@ -297,7 +307,7 @@ class Reader:
                 with errors.collect():
                     self.fail(node, key, f"{name} is missing; the keys are {', '.join(fields)}")
         errors.raise_any()
-        return kind(**values)
+        return values
 
     def _note(self, node: _Node, key: str) -> None:
         # The empty node that is synthesized for a bare step name has no position.

@@ -12,6 +12,7 @@ from pathlib import Path
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.spec.capabilities import supports
+from swimnomad.scenario.spec.features import feature_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.step import StepKind
@@ -29,7 +30,7 @@ def with_tables(text: str) -> str:
 
 
 def _table(what: str, file: str | None) -> str:
-    """Return the Markdown table of the steps in one module, or of all checks.
+    """Return the Markdown table of the steps in one module or feature, or of all checks.
 
     The arguments that do not fit into a cell follow the table as a list.
     """
@@ -38,7 +39,7 @@ def _table(what: str, file: str | None) -> str:
     rows = [f"{head} On real agents |", "|---|---|---|"]
     lists: list[str] = []
     for word, kind in known.items():
-        if file is None or kind.__module__.endswith(f".{file}"):
+        if file is None or file == (feature_of(kind) or kind.__module__.rpartition(".")[2]):
             doc = inspect.getdoc(kind) or ""
             paragraphs = [" ".join(one.split()) for one in doc.split("\n\n")]
             entry = " ".join(paragraphs[:CELL_PARAGRAPHS])

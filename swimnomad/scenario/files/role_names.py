@@ -8,8 +8,8 @@ from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import all_steps
 from swimnomad.scenario.steps.boots import StartStep
-from swimnomad.scenario.steps.loops import all_steps
 
 _NAME_OR_GLOB = re.compile(r"[sc][\d*?\[]")
 

@@ -17,10 +17,10 @@ from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.products.program import BUILT_IN, Program
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.files.validate_form import accepts_true
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import cluster_fields
 from swimnomad.scenario.spec.initial_conditions import Adaptation
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
@@ -77,7 +77,7 @@ def scenario_schema() -> Json:
     definitions["after"] = _after()
     definitions["step"] = _words(STEPS, _step_keys())
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
-    cluster = _struct(ScenarioCluster)
+    cluster = _mapping({key: _kind(field.type) for key, field in cluster_fields().items()}, [])
     cluster["properties"]["config"] = _FILE
     cluster["properties"]["nodes"]["anyOf"][0]["minimum"] = 1
     kind = cluster["properties"]["kind"]
@@ -127,11 +127,11 @@ def _settings() -> Json:
 
 def _after() -> Json:
     """Return the schema of a duration or a condition to wait for."""
-    condition = {word: _arguments(CHECKS[word]) for word in CONDITIONS}
+    condition = {word: _arguments(CHECKS[word]) for word in conditions()}
     return {
         "oneOf": [
             _ref("duration"),
-            {"enum": [word for word in CONDITIONS if not _required(CHECKS[word])]},
+            {"enum": [word for word in conditions() if not _required(CHECKS[word])]},
             {**_mapping(condition), "minProperties": 1, "maxProperties": 1},
         ]
     }

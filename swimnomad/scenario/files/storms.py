@@ -8,8 +8,8 @@ from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, random_pick
 from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind, TimedStep
-from swimnomad.scenario.steps.loops import EACH, all_steps
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep, all_steps
+from swimnomad.scenario.steps.loops import EACH
 
 JOINING_MAX = 1000
 """The largest cluster whose joins the model always simulates. They take a few seconds."""

@@ -21,7 +21,7 @@ from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.products.program import Program
 from swimnomad.protocol.serf.config import UPDATES_MAX
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
 from swimnomad.scenario.files.capacity import memory_problems
@@ -39,6 +39,7 @@ from swimnomad.scenario.spec.capabilities import (
     runs_raft,
     supports,
 )
+from swimnomad.scenario.spec.features import FEATURES, declared
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import (
@@ -57,13 +58,15 @@ from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_prob
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, StepSurvey, TimedStep
-from swimnomad.scenario.steps.loops import (
-    EACH,
+from swimnomad.scenario.steps.base.step import (
+    STEP_TIMEOUT,
+    StepKind,
+    StepSurvey,
+    TimedStep,
     all_steps,
-    earliest_start,
-    minimum_length,
 )
+from swimnomad.scenario.steps.base.survey import Rules
+from swimnomad.scenario.steps.loops import EACH, earliest_start, minimum_length
 lazy from swimnomad.scenario.files.model_vocabulary import model_problems
 lazy from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
 lazy from swimnomad.scenario.spec.validate_groups import group_problems
@@ -87,10 +90,20 @@ def problems(scenario: Scenario, on: str) -> Problems:
     if wrong_size := list(size_problems(scenario.cluster, on)):
         yield from _local(wrong_size)
         return  # The other rules list all nodes.
+    if missing := list(_missing_features(scenario)):
+        yield from _local(missing)
+        return
     if on == "model":
         yield from model_problems(scenario)
     yield from memory_problems(scenario, on)
     yield from Validator(scenario, on).all()
+
+
+def _missing_features(scenario: Scenario) -> Problems:
+    for feature in sorted(scenario.features.difference(FEATURES)):
+        key = scenario.cluster.features.get(feature)
+        text = f"needs the feature `{feature}`, which this copy of swimnomad does not have"
+        yield Problem(f"cluster.{key}" if key else "steps", text)
 
 
 class Validator(StepSurvey):
@@ -102,6 +115,7 @@ class Validator(StepSurvey):
         self._programs: list[Program] = []
         """The programs that nodes run, without the unknown ones."""
         self._add_programs(scenario)
+        self._rules = [kind(self) for kind in declared(Rules, "validation", scenario.features)]
         self._last: StepKind | None = None
         """The latest step outside of loops."""
         self._executed = 0
@@ -130,6 +144,8 @@ class Validator(StepSurvey):
         later = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
         if not capabilities(self.on).is_attached:
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
+            for rules in self._rules:
+                yield from _local(rules.cluster_problems())
             if scenario.cluster.groups:
                 yield from _local(group_problems(scenario.cluster, self.on))
             yield from _local(program_problems(scenario.cluster, self.on))
@@ -305,8 +321,8 @@ class Validator(StepSurvey):
 
     def condition_problems(self, args: CheckKind, key: str) -> Problems:
         word = Condition(args).word
-        if word not in CONDITIONS:
-            yield Problem(key, f"expected one of {', '.join(CONDITIONS)}, got {word}")
+        if not is_condition(word):
+            yield Problem(key, f"expected one of {', '.join(conditions())}, got {word}")
         # The leader is looked up when the waiting step begins.
         yield from self._check(args, word, f"{key}.{word}", can_lead=True)
 

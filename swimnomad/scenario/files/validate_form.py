@@ -12,9 +12,9 @@ import yaml
 
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import is_empty, plain_bool
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, is_condition
 from swimnomad.scenario.files.reading import DISTRIBUTIONS
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import cluster_fields
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.units import is_duration
@@ -80,8 +80,8 @@ Word = type[StepKind] | type[CheckKind]
 
 def why_not_on_top(key: str, node: yaml.Node) -> str:
     """Return the valid top-level keys, and the section that an unknown key belongs in."""
-    for section, kind in (("cluster", ScenarioCluster), ("network", NetworkSpec)):
-        if key in fields_of(kind):
+    for section, keys in (("cluster", cluster_fields()), ("network", fields_of(NetworkSpec))):
+        if key in keys:
             return _with_form(", ".join(TOP_KEYS), f"{section}: {{{key}: {flow(node)}}}")
     return choices(key, TOP_KEYS)
 
@@ -93,7 +93,7 @@ def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
     if word in STEPS:
         return f"{word} is a step; move it under `steps`"
     if word in CHECKS:
-        where = f", or write `after: {word}`" if word in CONDITIONS else ""
+        where = f", or write `after: {word}`" if is_condition(word) else ""
         return f"{word} is a check; move it under `expect`{where}"
     if kind == "step" and word in NOT_STEPS:
         return NOT_STEPS[word]

@@ -79,6 +79,8 @@ def _cluster(cluster: ScenarioCluster) -> dict[str, object]:
     size = {} if cluster.regions or cluster.zones else {"nodes": _annotated(cluster.nodes, "nodes")}
     timings = {"product": cluster.product} if cluster.product else {"profile": cluster.profile}
     written = {**size, **timings, **_fields(cluster)}
+    for keys in cluster.feature_keys:
+        written |= _fields(keys)
     implied = ScenarioCluster(product=cluster.product)
     if cluster.product and cluster.profile == implied.profile and not cluster.has_wan_pool:
         del written["profile"]

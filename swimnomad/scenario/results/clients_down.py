@@ -6,7 +6,7 @@ from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
 from swimnomad.nomad.timings import TICK_INTERVAL
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, PAUSE, Fault
 from swimnomad.scenario.facts.nomad_clients import ClientDown, clients_in
@@ -69,7 +69,7 @@ def _when(downs: Sequence[ClientDown], facts: Facts, grace: float) -> str:
     delay = shortest if shortest == longest else f"{shortest} to {longest}"
     if kinds == {CRASH}:
         return f" {delay} after the crash"
-    noun = FAULT_NOUNS.get(kinds.pop().word, "fault") if len(kinds) == 1 else "fault"
+    noun = fault_noun(kinds.pop().word, "fault") if len(kinds) == 1 else "fault"
     return f" {delay} after the {noun.removeprefix('a ')} began"
 
 

@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, NEGLIGIBLE, Fault, FaultKind
 
@@ -64,7 +64,7 @@ def membership_changes(facts: Facts, now: float) -> list[MembershipChange]:
             changes.append(MembershipChange(start, "crash" if kind == CRASH else "leave", kind))
             changes.append(MembershipChange(fault.end, "restart"))
         elif kind.severity >= least and -math.inf < start < fault.end:
-            noun = FAULT_NOUNS[kind.word].removeprefix("a ")
+            noun = fault_noun(kind.word).removeprefix("a ")
             changes.append(MembershipChange(start, f"{noun} started", starts_fault=True))
             changes.append(MembershipChange(fault.end, f"{noun} ended"))
     past = (change for change in changes if change.time <= now)

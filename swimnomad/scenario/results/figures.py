@@ -8,10 +8,10 @@ from swimnomad.scenario.results.convergence import convergence_of
 from swimnomad.scenario.results.deliveries import event_deliveries, event_spread, tag_spread
 from swimnomad.scenario.results.outages import with_availability
 from swimnomad.scenario.results.queues import deepest_queue, queue_growth, queue_results
-from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
+from swimnomad.scenario.results.reporter import reporters
+from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of, with_figures
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
-lazy from swimnomad.scenario.results.updates import with_ring, with_updates
 
 
 def figures_of(
@@ -79,9 +79,9 @@ def figures_of(
         ineffective_steps=tuple(facts.steps.ineffective.values()),
         leaves_taken_for_crashes=facts.leaves.fraction_mistaken,
     )
-    if facts.updates.streams or facts.ring.settings:
-        result = with_ring(with_updates(result, facts), facts, now)
-    return with_availability(result.with_checks(*checks), scenario, facts, now)
+    result = with_availability(result.with_checks(*checks), scenario, facts, now)
+    figures = (one.figures(scenario, facts, result, now) for one in reporters(facts.features))
+    return with_figures(result, *figures)
 
 
 def _failure_spread(facts: Facts) -> Spread | None:

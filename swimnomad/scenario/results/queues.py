@@ -27,7 +27,7 @@ def queue_growth(facts: Facts) -> float | None:
     """Return how fast the fastest backlog kept growing; None without one, and without updates."""
     if fastest := _fastest_growing(facts):
         return round(fastest.growth, 6)
-    return 0.0 if facts.updates.streams else None
+    return 0.0 if facts.queues.has_load else None
 
 
 def _fastest_growing(facts: Facts) -> Backlog | None:
@@ -43,7 +43,7 @@ def backlogs(run: ObservedRun) -> Clauses:
     for name in QUEUE_NAMES:
         if (peak := run.facts.queues.peak(name)) is None or peak.depth < BACKLOG:
             continue
-        if name == "updates" and not run.facts.updates.streams:
+        if name == "updates" and not run.facts.queues.has_load:
             continue  # A ring's queue is never empty, and has at most one entry for each member.
         figures: QueueFigures = getattr(run.result.queues, name)
         dropped = f" ({figures.dropped:,} dropped at the limit)" if figures.dropped else ""

@@ -4,10 +4,9 @@ import builtins
 import math
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping
-from enum import Enum
 from functools import cache
 from itertools import accumulate
-from typing import Annotated, NamedTuple, get_type_hints
+from typing import Annotated, Any, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +23,9 @@ from swimnomad.scenario.facts.nomad_clients import ClientDown
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH
 from swimnomad.scenario.facts.steps import IneffectiveStep
 from swimnomad.scenario.results.check_text import check_lines
+from swimnomad.scenario.results.flat_names import FlatNames
+from swimnomad.scenario.results.measures import Figure, Figures, Quantity, all_figures
+from swimnomad.scenario.spec.features import FEATURES, feature_of
 
 SHORTENED_FAULT = "timing"
 """The name of the failure for a fault that a late start has cut to less than half."""
@@ -34,58 +36,6 @@ SPREAD_FIELDS = ("event_spread", "update_spread", "failure_spread")
 """The fields of a result that hold a `Spread`."""
 SPREAD_STEPS = 20
 """Number of points on the curve of a `Spread`."""
-
-
-class Quantity(Enum):
-    """The kind of value that a figure or measure has."""
-
-    SECONDS = "s"
-    PERIOD = "s, if observed"
-    """Seconds too, but a missing value means that it was not observed, rather than "never"."""
-    TOTAL = "s in a run"
-    COUNT = "in a run"
-    PEAK = "at once"
-    """A whole number too, but one that is not added up over runs."""
-    FRACTION = "of the runs"
-    PEERS = "of the peers"
-    """A fraction too, but of the peers in one run."""
-    RATE = "1/s"
-    BYTES = "B/s"
-    HOURLY = "1/h"
-
-    @property
-    def is_whole(self) -> bool:
-        """Whether a run's value is a whole number without a unit."""
-        return self in (Quantity.COUNT, Quantity.PEAK)
-
-
-class Figure(NamedTuple):
-    """Declares a numeric field of `Result` as a figure: `Annotated[int | None, Figure(…)]`.
-
-    Sweeps, the summary of many runs, reports and the reference show every figure that has a value.
-
-    Attributes:
-        label: Its name, as it appears inside a sentence.
-        quantity: Its unit, which also decides how many runs are summarized.
-        about: Its definition, as a noun phrase without the final period.
-        heading: A shorter name for the tables and charts of a sweep.
-        column: Its name in a sweep's files, if that is not the name of the field.
-        lower_bound: The field `…_is_lower_bound` that applies to it, if there is one.
-        shown_from: The value below which only files have it, because it says nothing of interest.
-    """
-
-    label: str
-    quantity: Quantity
-    about: str
-    heading: str = ""
-    column: str = ""
-    lower_bound: str = ""
-    shown_from: int = 0
-
-    @property
-    def title(self) -> str:
-        """The label with a capital letter."""
-        return self.label[0].upper() + self.label[1:]
 
 
 class Detection(Value, frozen=True):
@@ -268,23 +218,7 @@ class QueueResults(Value, frozen=True):
     updates: QueueFigures = QueueFigures()
 
 
-class RingEpisode(Value, frozen=True):
-    """A time in which a ring entry was unhealthy, or requests had no quorum, on some nodes.
-
-    Attributes:
-        subject: The node of the entry, or `writes` or `reads`.
-        peers: The most nodes that it affected at once.
-        is_lower_bound: Whether it lasted until the end of the run.
-    """
-
-    subject: str
-    start_s: float
-    length_s: float
-    peers: int
-    is_lower_bound: bool
-
-
-class Result(Value, frozen=True):
+class Result(FlatNames, frozen=True):
     """The result of one run of one scenario.
 
     Attributes:
@@ -353,11 +287,6 @@ class Result(Value, frozen=True):
             nodes were simulated one by one.
         unknown: Whether a check is unknown, and none has failed. The run has then not passed.
         leave_failure_events: The number of times that a peer took a graceful leave for a crash.
-        updates_sent: The updates of all `broadcast` steps; null without any.
-        update_spread: Their deliveries, each timed from the sending of its own update.
-        unhealthy_periods: Every time in which a ring entry was unhealthy, in order of its start.
-        ring_outages: Every time in which writes or reads had no quorum in the ring.
-        ring_outage_is_lower_bound: Whether one of those lasted until the end of the run.
         all_down_s: The total time in which no node was running; null if there was no such time.
         ineffective_steps: The steps that had no effect, at least in one round or on one node.
     """
@@ -529,30 +458,6 @@ class Result(Value, frozen=True):
             "the fraction of peers that marked a node failed when they noticed its graceful leave",
         ),
     ] = None
-    updates_sent: int | None = None
-    update_half_s: Annotated[
-        float | None,
-        Figure(
-            "updates to half", Quantity.SECONDS, "the time until updates reached half the peers"
-        ),
-    ] = None
-    update_p99_s: Annotated[
-        float | None,
-        Figure(
-            "updates to 99%", Quantity.SECONDS, "the time until updates reached 99% of the peers"
-        ),
-    ] = None
-    update_all_s: Annotated[
-        float | None,
-        Figure(
-            "updates to all", Quantity.SECONDS, "the longest time that an update took to a peer"
-        ),
-    ] = None
-    updates_missed: Annotated[
-        int | None,
-        Figure("missed updates", Quantity.COUNT, "deliveries of updates that did not happen"),
-    ] = None
-    update_spread: Spread | None = None
     queue_growth: Annotated[
         float | None,
         Figure(
@@ -561,33 +466,6 @@ class Result(Value, frozen=True):
             "the messages per second by which a queue kept growing under its load",
         ),
     ] = None
-    unhealthy_entries: Annotated[
-        int | None,
-        Figure("unhealthy entries", Quantity.COUNT, "times that a ring entry turned unhealthy"),
-    ] = None
-    unhealthy_periods: tuple[RingEpisode, ...] = ()
-    ring_write_outage_s: Annotated[
-        float | None,
-        Figure(
-            "ring writes without quorum",
-            Quantity.TOTAL,
-            "the time in which writes had no quorum in some node's copy of the ring",
-            heading="writes down",
-            lower_bound="ring_outage_is_lower_bound",
-        ),
-    ] = None
-    ring_read_outage_s: Annotated[
-        float | None,
-        Figure(
-            "ring reads without quorum",
-            Quantity.TOTAL,
-            "the time in which reads had no quorum in some node's copy of the ring",
-            heading="reads down",
-            lower_bound="ring_outage_is_lower_bound",
-        ),
-    ] = None
-    ring_outages: tuple[RingEpisode, ...] = ()
-    ring_outage_is_lower_bound: bool = False
     all_down_s: Annotated[
         float | None,
         Figure(
@@ -595,6 +473,12 @@ class Result(Value, frozen=True):
         ),
     ] = None
     ineffective_steps: tuple[IneffectiveStep, ...] = ()
+    _of_features: tuple[Figures, ...] = ()
+    """The fields of the features, where they differ from their defaults."""
+
+    def of[Fields: Figures](self, kind: type[Fields]) -> Fields:
+        """Return the fields that one feature adds. They can also be read as attributes."""
+        return next((one for one in self._of_features if isinstance(one, kind)), None) or kind()
 
     @property
     def outcome(self) -> Outcome:
@@ -615,7 +499,7 @@ class Result(Value, frozen=True):
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""
-        return msgspec.json.encode(self)
+        return msgspec.json.encode(flat_fields(self))
 
     def assert_passed(self) -> None:
         """Do nothing if the run has passed. Use this in a test, instead of `assert result.passed`.
@@ -632,12 +516,48 @@ class Result(Value, frozen=True):
             raise AssertionError("\n".join(map(printable, lines)))
 
 
+def figures_in(result: Result) -> tuple[Figures, ...]:
+    """Return the fields of those features that have anything to say about a run."""
+    return result._of_features
+
+
+def with_figures(result: Result, *changed: Figures) -> Result:
+    """Return a result with other values for the fields of some features."""
+    by_kind = {type(one): one for one in (*result._of_features, *changed)}
+    kept = (one for kind, one in by_kind.items() if one != kind())
+    return replace(result, _of_features=tuple(sorted(kept, key=_feature_order)))
+
+
+def _feature_order(figures: Figures) -> int:
+    return FEATURES.index(feature_of(type(figures)))
+
+
+def flat_fields(result: Result) -> dict[str, Any]:
+    """Return all fields of a result by name, as plain data. JSON and records have this form."""
+    fields: dict[str, Any] = msgspec.to_builtins(result)
+    del fields["_of_features"]
+    for kind in all_figures():
+        fields |= msgspec.to_builtins(result.of(kind))
+    return fields
+
+
+def result_of(fields: Mapping[str, object]) -> Result:
+    """Return the result that has these `flat_fields`. Unknown ones are ignored.
+
+    Raises:
+        msgspec.ValidationError: If one is missing or invalid.
+    """
+    figures = (msgspec.convert(fields, kind) for kind in all_figures())
+    return with_figures(msgspec.convert(fields, Result), *figures)
+
+
 @cache
 def declared_figures() -> Mapping[str, Figure]:
     """Return the figures of a result, by field."""
     return {
         field: declaration
-        for field, hint in get_type_hints(Result, include_extras=True).items()
+        for kind in (Result, *all_figures())
+        for field, hint in get_type_hints(kind, include_extras=True).items()
         for declaration in getattr(hint, "__metadata__", ())
     }
 

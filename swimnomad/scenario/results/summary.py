@@ -24,12 +24,13 @@ from swimnomad.scenario.results import (
     traffic,
 )
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
+from swimnomad.scenario.results.reporter import reporters
 from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.scenario.steps.base.keywords import word_of
-lazy from swimnomad.scenario.results import clients_down, costs, updates
+lazy from swimnomad.scenario.results import clients_down, costs
 lazy from swimnomad.scenario.results.costs import cost_facts
 
 HEADLINE_CLAUSES = 2
@@ -96,11 +97,10 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
         return (application.tests, application.traffic)
     if run.result.fault_costs:
         return costs.WRITERS
-    if run.facts.updates.streams or run.facts.ring.settings:
-        return (updates.deliveries, updates.ring, *WRITERS)
+    of_features = [one.clauses for one in reporters(run.facts.features)]
     if run.facts.clients.lives:
-        return (clients_down.heartbeats, *WRITERS)
-    return WRITERS
+        return (*of_features, clients_down.heartbeats, *WRITERS)
+    return (*of_features, *WRITERS)
 
 
 def with_notes(result: Result, *notes: str) -> Result:

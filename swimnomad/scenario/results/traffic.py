@@ -62,7 +62,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _load(run: ObservedRun) -> Load | None:
     result = run.result
-    if run.facts.updates.streams:
+    if run.facts.queues.has_load:
         return result.load
     if run.steps or run.facts.apps.is_simulated:
         return None

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_LOSS, NETWORK_STALL, PAUSE, Fault
 from swimnomad.scenario.facts.sides import sides_of
@@ -25,8 +25,7 @@ from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import StepKind, all_steps
 from swimnomad.sim.rest import HORIZON, LONG_WAIT, Calm, Sign, Unrest
 
 
@@ -196,4 +195,4 @@ def _disturbing_steps(action: Action) -> list[StepKind]:
 
 
 def _noun(fault: Fault) -> str:
-    return fault.kind.noun or FAULT_NOUNS.get(fault.kind.word, "a fault")
+    return fault.kind.noun or fault_noun(fault.kind.word, "a fault")

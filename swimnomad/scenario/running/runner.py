@@ -324,6 +324,6 @@ class Run[B: Backend]:
 def _is_about_traffic(scenario: Scenario, backend: Backend) -> bool:
     """Return whether a simulation has a load of its own, or zones between which it gossips."""
     cluster = scenario.cluster
-    has_load = cluster.has_ring or cluster.payload_keys
+    has_load = cluster.background_rate or cluster.payload_keys
     is_idle = not scenario.steps and (cluster.zones or cluster.definition.has_cpu_estimate)
     return bool(has_load or is_idle) and capabilities(backend.name).is_simulated

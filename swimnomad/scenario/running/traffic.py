@@ -9,8 +9,8 @@ that time counts, because the wait for the last deliveries would dilute it.
 from collections.abc import Sequence
 
 from swimnomad.protocol.gossip_settings import gossip_settings
+from swimnomad.scenario.facts.queues import LoadSent
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.facts.updates import UpdatesCounted
 from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -31,7 +31,7 @@ class TrafficMeter:
         self._pool_before: tuple[Usage, float] | None = None
         self._last_update: float | None = None
         self._during_updates: Load | None = None
-        stream.listen(UpdatesCounted, self._on_updates)
+        stream.listen(LoadSent, self._on_updates)
 
     async def begin(self) -> None:
         """Start the measurement."""
@@ -45,7 +45,7 @@ class TrafficMeter:
         """Return the load since `begin`; None if it was not called, or no node ran throughout."""
         return self._during_updates or await self._load()
 
-    def _on_updates(self, event: UpdatesCounted) -> None:
+    def _on_updates(self, event: LoadSent) -> None:
         if self._last_update is None:
             run_to_end(self.begin())
         elif event.last_sent <= self._last_update:

@@ -4,14 +4,14 @@ from collections.abc import Mapping, Sequence
 
 from swimnomad.base.prose import listed, natural_order, plural, some_names
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.faults import LEAVE, NETWORK_LOSS
 from swimnomad.scenario.facts.raft import ELECTION, OutageCause
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step_context import StepContext
 
 _SLOWING = {word: kind.NOUN for word, kind in STEPS.items() if kind.SLOWS_RAFT}
-_SLOWING[NETWORK_LOSS.word] = FAULT_NOUNS[NETWORK_LOSS.word]
+_SLOWING[NETWORK_LOSS.word] = fault_noun(NETWORK_LOSS.word)
 """The display names of the faults that can delay Raft without stopping it."""
 _STATE_OF_LIFE = {"killed": "{was} stopped", "left": "had left", "paused": "{was} paused"}
 

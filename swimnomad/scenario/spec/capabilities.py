@@ -10,6 +10,7 @@ from pkgutil import resolve_name
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.features import classes_in, feature_of
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX
 from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN
 
@@ -19,6 +20,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
 
     implementation: str = "agents.backend:AgentsBackend"
     """The module, below `scenario.backends`, and the name of the backend's class."""
+    feature_module: str = "on_agents"
+    """The module in which a feature defines its part on this backend."""
     nodes_min: int = 1
     nodes_max: int = NODES_MAX
     is_simulated: bool = False
@@ -58,6 +61,7 @@ class Capabilities(Value, frozen=True, kw_only=True):
 CAPABILITIES: Mapping[str, Capabilities] = {
     "sim": Capabilities(
         implementation="sim.backend:SimBackend",
+        feature_module="on_sim",
         is_simulated=True,
         has_journal=True,
         has_node_logs=True,
@@ -80,6 +84,7 @@ CAPABILITIES: Mapping[str, Capabilities] = {
     "compose": Capabilities(),
     "model": Capabilities(
         implementation="model.backend:ModelBackend",
+        feature_module="on_model",
         nodes_min=MEMBERS_MIN,
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
@@ -115,9 +120,16 @@ def runs_raft(cluster: ScenarioCluster, backend: str) -> bool:
 
 
 def supports(backend: str, protocol: type | None) -> bool:
-    """Return whether a backend implements an optional protocol. This imports the backend."""
-    path = f"swimnomad.scenario.backends.{capabilities(backend).implementation}"
-    return protocol is None or issubclass(resolve_name(path), protocol)
+    """Return whether a backend, or a feature on it, implements an optional protocol.
+
+    This imports the backend.
+    """
+    if protocol is None:
+        return True
+    known = capabilities(backend)
+    own = resolve_name(f"swimnomad.scenario.backends.{known.implementation}")
+    kinds = (own, *classes_in(feature_of(protocol), known.feature_module))
+    return any(issubclass(kind, protocol) for kind in kinds)
 
 
 def refusal(backend: str, protocol: type | None) -> str:

@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache
 from itertools import cycle
-from typing import Any, Literal
+from typing import Annotated, Any, Literal, Self
 
 import msgspec
+from msgspec.structs import FieldInfo
 
 from swimnomad.base.names import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
@@ -17,6 +18,8 @@ from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
 from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.scenario.spec.features import declared, feature_of
+from swimnomad.scenario.spec.problem import NO_KEY, changed_keys, fields_of
 from swimnomad.scenario.spec.quantities import (
     Duration,
     Nodes,
@@ -83,6 +86,18 @@ class NodeGroup(Value, frozen=True):
 _NO_GROUP = NodeGroup(0)
 
 
+class ClusterKeys(Value, frozen=True, rename="kebab"):
+    """Base class for the keys that a feature adds to `cluster`. Each field needs a default."""
+
+    def for_product(self, product: Product) -> Self:
+        """Return the keys that still apply when the cluster changes its product."""
+        return self
+
+    def background_rate(self, cluster: ScenarioCluster) -> float:
+        """Return the updates per second that the feature makes each node send."""
+        return 0.0
+
+
 class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The initial nodes of a scenario, and their configuration."""
 
@@ -146,16 +161,20 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The length to which member names are extended."""
     state: Size = 0
     """The size of the application's state in a push/pull, which then repairs missed updates."""
-    ring: Selection = ()
-    """The nodes that are in dskit's hash ring, as for `servers`. Default: all; 0 for no ring."""
     rejoin: Duration = 0.0
     """The interval at which the application joins its `seeds` again, on a product without Serf."""
     seeds: Selection = ()
     """The nodes to which the join addresses of a rejoin resolve, as for `servers`. Default: all."""
     groups: dict[str, NodeGroup] = msgspec.field(default_factory=dict)
     """Parts of the nodes, by name. Each is a target, and may have its own configuration."""
+    feature_keys: Annotated[tuple[ClusterKeys, ...], NO_KEY] = ()
+    """The keys of the features, where they differ from their defaults. Read them with `of`."""
 
     def __post_init__(self) -> None:
+        if self.feature_keys:
+            changed = (keys for keys in self.feature_keys if keys != type(keys)())
+            ordered = sorted(changed, key=lambda keys: feature_of(type(keys)))
+            msgspec.structs.force_setattr(self, "feature_keys", tuple(ordered))
         if self.servers != () or self.clients:
             msgspec.structs.force_setattr(self, "raft", True)
         if not self.profile:
@@ -169,6 +188,39 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             msgspec.structs.force_setattr(self, "overrides", overrides)
         if "encrypt" in self.overrides:
             msgspec.structs.force_setattr(self, "encrypt", bool(self.overrides["encrypt"]))
+
+    def of[Keys: ClusterKeys](self, kind: type[Keys]) -> Keys:
+        """Return the keys of a feature."""
+        return next((keys for keys in self.feature_keys if isinstance(keys, kind)), None) or kind()
+
+    def with_keys(self, keys: ClusterKeys) -> ScenarioCluster:
+        """Return the cluster with other values for the keys of a feature."""
+        others = (one for one in self.feature_keys if type(one) is not type(keys))
+        return msgspec.structs.replace(self, feature_keys=(*others, keys))
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The value of each of the engine's keys, and of the keys of the features that are set."""
+        return {
+            key: getattr(section, field.name)
+            for section in (self, *self.feature_keys)
+            for key, field in fields_of(type(section)).items()
+            if section is self or key in changed_keys(section)
+        }
+
+    @property
+    def features(self) -> dict[str, str]:
+        """The features that the cluster uses, each with the key that asks for it."""
+        features = dict.fromkeys(self.definition.features, "product")
+        for keys in self.feature_keys:
+            features[feature_of(type(keys))] = next(iter(changed_keys(keys)))
+        return features
+
+    @property
+    def background_rate(self) -> float:
+        """The updates per second that each node sends by itself, without any step."""
+        kinds = declared(ClusterKeys, "keys", self.features)
+        return sum(self.of(kind).background_rate(self) for kind in kinds)
 
     @property
     def definition(self) -> Product:
@@ -201,18 +253,13 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         return interval if isinstance(interval, int | float) else 0.0
 
     @property
-    def has_ring(self) -> bool:
-        """Whether simulated nodes gossip a hash ring."""
-        return self.definition.dskit and self.ring != 0 and not (self.raft or self.runs_own_code)
-
-    @property
     def payload_keys(self) -> list[str]:
         """The keys with which the file makes members carry more than their product does."""
-        keys = ("tags", "metadata", "name-length", "state", "ring", "rejoin", "seeds")
+        keys = ("tags", "metadata", "name-length", "state", "rejoin", "seeds")
         return [key for key in keys if getattr(self, key.replace("-", "_"))]
 
     def selects(self, selection: Selection, name: str) -> bool:
-        """Return whether `ring` or `seeds` includes a node. A number selects initial nodes only."""
+        """Return whether a selection includes a node. A number selects initial nodes only."""
         if selection == ():
             return True
         if not isinstance(selection, int) and self.node_groups.get(name) in selection:
@@ -314,7 +361,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             compat=implied.compat,
             version=self.version if is_same else "",
             clients=self.clients if is_same else 0,
-            ring=self.ring if implied.definition.dskit else (),
+            feature_keys=tuple(keys.for_product(implied.definition) for keys in self.feature_keys),
         )
 
     @property
@@ -458,6 +505,16 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             if any(matching(one, (name,), self._places) for one in targets):
                 return label
         return ""
+
+
+def cluster_sections() -> list[type[ScenarioCluster | ClusterKeys]]:
+    """Return the classes that have the keys of `cluster`. This imports those of all features."""
+    return [ScenarioCluster, *declared(ClusterKeys, "keys")]
+
+
+def cluster_fields() -> dict[str, FieldInfo]:
+    """Return the field for each key of `cluster`; see `cluster_sections`."""
+    return {key: one for kind in cluster_sections() for key, one in fields_of(kind).items()}
 
 
 def size_of(nodes: Nodes) -> int:

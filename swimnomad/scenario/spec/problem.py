@@ -28,6 +28,8 @@ class Problem(Value, frozen=True):
 
 
 Problems = Iterator[Problem]
+NO_KEY = sentinel("NO_KEY")
+"""Marks a field that files cannot set: `Annotated[int, NO_KEY]`."""
 
 
 def key_of(args: msgspec.Struct, field: str) -> str:
@@ -42,4 +44,11 @@ def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
     The result is cached, because msgspec takes longer to compute it than a scenario takes to load.
     """
     fields = msgspec.structs.fields(kind)
-    return {one.encode_name: one for one in fields}
+    marks = {one.name: getattr(one.type, "__metadata__", ()) for one in fields}
+    return {one.encode_name: one for one in fields if NO_KEY not in marks[one.name]}
+
+
+def changed_keys(section: msgspec.Struct) -> list[str]:
+    """Return the keys of the fields that differ from their defaults."""
+    usual, fields = type(section)(), fields_of(type(section)).items()
+    return [key for key, one in fields if getattr(section, one.name) != getattr(usual, one.name)]

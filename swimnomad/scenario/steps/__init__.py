@@ -1,11 +1,10 @@
 """The steps of the scenario language, by name. Each is a subclass of `StepKind`.
 
-Start with `nodes.py`. To add a step, add a class to one of these modules.
+Start with `nodes.py`. To add a step, add a class to one of these modules, or to a feature.
 """
 
 from swimnomad.scenario.steps import (
     boots,
-    broadcast,
     links,
     loops,
     machines,
@@ -14,9 +13,9 @@ from swimnomad.scenario.steps import (
     rollout,
     servers,
 )
-from swimnomad.scenario.steps.base.keywords import by_word
+from swimnomad.scenario.steps.base.keywords import Vocabulary
 from swimnomad.scenario.steps.base.step import StepKind
 
-STEPS = by_word(
-    StepKind, boots, nodes, machines, links, requests, broadcast, loops, rollout, servers
+STEPS = Vocabulary(
+    StepKind, "steps", boots, nodes, machines, links, requests, loops, rollout, servers
 )

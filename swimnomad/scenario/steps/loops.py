@@ -15,6 +15,7 @@ from swimnomad.scenario.steps.base.step import (
     StepKind,
     StepSurvey,
     TimedStep,
+    all_steps,
 )
 
 EACH = "each"
@@ -116,13 +117,6 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
     def text(self, who: str) -> str:
         """Return a description such as `roll through 30 nodes, 1 at a time: leave, restart`."""
         return f"roll through {who}, {self.batch} at a time: {_words(self.steps)}"
-
-
-def all_steps(steps: Iterable[TimedStep]) -> Iterator[TimedStep]:
-    """Yield every step, including those inside `repeat` and `rolling`."""
-    for step in steps:
-        yield step
-        yield from all_steps(step.args.inner_steps)
 
 
 def map_steps(

@@ -8,9 +8,8 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Targets
 from swimnomad.scenario.steps.base.backend import Inspection
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, all_steps
 from swimnomad.scenario.steps.base.survey import Survey
-from swimnomad.scenario.steps.loops import all_steps
 
 RESTART_SECONDS = 15.0
 """Typical simulated time for a batch, besides its pauses."""

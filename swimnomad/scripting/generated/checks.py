@@ -130,43 +130,6 @@ class CheckBuilder:
             "broadcasts": broadcasts, "intents": intents, "events": events, "updates": updates
         })
 
-    def delivered(self, fraction: Rate = "100%", *, within: Duration | None = None) -> CheckSpec:
-        """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
-
-        The fraction is of all deliveries together. `within` counts from the sending of each update.
-        With `of`, only the updates of that step count. A peer that stops without an update counts
-        only if it has already waited longer than `within`.
-        """
-        return CheckSpec("delivered", {"fraction": fraction, "within": timed(within)})
-
-    def stable_queues(self) -> CheckSpec:
-        """No gossip queue keeps growing for as long as its load lasts, or drops messages at its
-        limit.
-
-        The load is the updates, steps, starts and stops while a queue is never empty on all nodes.
-        The queue keeps growing if each quarter of that time adds a tenth of its peak, which is 32
-        or more. The check is unknown if a queue rises like that to a peak of 8 or more, or for less
-        than 10 s.
-        """
-        return CheckSpec("stable-queues", {})
-
-    def unhealthy_entries(self, max: int = 0, *, of: Targets = "*") -> CheckSpec:
-        """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
-
-        An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old.
-        While no node has a quorum, it is also unhealthy once its node has been down for that long.
-        """
-        return CheckSpec("unhealthy-entries", {"max": max, "of": of})
-
-    def ring_quorum(self, requests: Literal["all", "writes", "reads"] = "all") -> CheckSpec:
-        """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a
-        quorum.
-
-        An entry does not count if it is unhealthy, or if its node is down, paused or partitioned
-        away. The check also fails while no node serves requests, as when all nodes are down.
-        """
-        return CheckSpec("ring-quorum", {"requests": requests})
-
     def load(
         self, *, messages_per_second: float | None = None, bytes_per_second: float | None = None,
         connections_per_second: float | None = None,
@@ -230,3 +193,40 @@ class CheckBuilder:
         `within` counts from the end of the last step or timed fault.
         """
         return CheckSpec("finished", {"of": of})
+
+    def delivered(self, fraction: Rate = "100%", *, within: Duration | None = None) -> CheckSpec:
+        """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
+
+        The fraction is of all deliveries together. `within` counts from the sending of each update.
+        With `of`, only the updates of that step count. A peer that stops without an update counts
+        only if it has already waited longer than `within`.
+        """
+        return CheckSpec("delivered", {"fraction": fraction, "within": timed(within)})
+
+    def stable_queues(self) -> CheckSpec:
+        """No gossip queue keeps growing for as long as its load lasts, or drops messages at its
+        limit.
+
+        The load is the updates, steps, starts and stops while a queue is never empty on all nodes.
+        The queue keeps growing if each quarter of that time adds a tenth of its peak, which is 32
+        or more. The check is unknown if a queue rises like that to a peak of 8 or more, or for less
+        than 10 s.
+        """
+        return CheckSpec("stable-queues", {})
+
+    def unhealthy_entries(self, max: int = 0, *, of: Targets = "*") -> CheckSpec:
+        """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
+
+        An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old.
+        While no node has a quorum, it is also unhealthy once its node has been down for that long.
+        """
+        return CheckSpec("unhealthy-entries", {"max": max, "of": of})
+
+    def ring_quorum(self, requests: Literal["all", "writes", "reads"] = "all") -> CheckSpec:
+        """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a
+        quorum.
+
+        An entry does not count if it is unhealthy, or if its node is down, paused or partitioned
+        away. The check also fails while no node serves requests, as when all nodes are down.
+        """
+        return CheckSpec("ring-quorum", {"requests": requests})

@@ -40,10 +40,10 @@ class ClusterOptions(TypedDict, total=False):
     metadata: str
     name_length: int
     state: str
-    ring: int | str | Sequence[str]
     rejoin: Duration
     seeds: int | str | Sequence[str]
     groups: Mapping[str, Mapping[str, object]]
+    ring: int | str | Sequence[str]
     config: str | os.PathLike[str]
 
 

@@ -415,24 +415,6 @@ class StepMethods[T]:
         """Announces `count` (default: 3) nonexistent servers to nodes, from outside the cluster."""
         return self._step(StepSpec("announce", {"target": target, "count": count}, options))
 
-    def broadcast(
-        self, count: int | None = None, *, size: str = "100B", rate: float | None = None,
-        duration: Duration | None = None, keys: int | None = None, target: Targets = "*",
-        **options: Unpack[StepOptions]
-    ) -> T:
-        """Gossips an application's updates of `size` bytes, while the following steps run.
-
-        It sends `count` updates at once (default: 1), or `rate` per second, for a `duration` or
-        until it has sent `count`. Each comes from a random running node of `target` (default: all),
-        which includes replacements and nodes that start later. With `keys`, the updates take that
-        many keys in turn, and each replaces the previous one with its key. On a product with Serf,
-        they are user events with a payload of `size` bytes. `size` can be from 16 to 65,000.
-        """
-        return self._step(StepSpec("broadcast", {
-            "count": count, "size": size, "rate": rate, "for": timed(duration), "keys": keys,
-            "target": target
-        }, options))
-
     def repeat(
         self, times: int, steps: StepSpec | Sequence[StepSpec], *, every: Duration = "0s",
         **options: Unpack[StepOptions]
@@ -529,3 +511,21 @@ class StepMethods[T]:
         write. A peer whose server is gone may remain only if no setting removes it.
         """
         return self._step(StepSpec("recover", {"limit": timed(limit)}, options))
+
+    def broadcast(
+        self, count: int | None = None, *, size: str = "100B", rate: float | None = None,
+        duration: Duration | None = None, keys: int | None = None, target: Targets = "*",
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Gossips an application's updates of `size` bytes, while the following steps run.
+
+        It sends `count` updates at once (default: 1), or `rate` per second, for a `duration` or
+        until it has sent `count`. Each comes from a random running node of `target` (default: all),
+        which includes replacements and nodes that start later. With `keys`, the updates take that
+        many keys in turn, and each replaces the previous one with its key. On a product with Serf,
+        they are user events with a payload of `size` bytes. `size` can be from 16 to 65,000.
+        """
+        return self._step(StepSpec("broadcast", {
+            "count": count, "size": size, "rate": rate, "for": timed(duration), "keys": keys,
+            "target": target
+        }, options))

@@ -14,22 +14,20 @@ from swimnomad.sim.model.loops.updates import schedule_tick
 
 
 class ModelApplication:
-    """The application on all members of a cluster. Create it before any member starts.
+    """The application on all members of a cluster. Create it before any member starts."""
 
-    Args:
-        cluster: The cluster.
-        delay_bins: The ascending values to which the delays of deliveries are rounded up.
-    """
-
-    def __init__(self, cluster: ModelCluster, delay_bins: Sequence[float]) -> None:
+    def __init__(self, cluster: ModelCluster) -> None:
         self._cluster, self._tables, self._state = cluster, cluster.tables, cluster.state
-        self._settings = cluster.tables.pool.settings
-        self._settings.delay_bin_count, self._streams = len(delay_bins), 0
-        self._tables.allocate("delay_bins", len(delay_bins))[:] = delay_bins
+        self._settings, self._streams = cluster.tables.pool.settings, 0
         self._ring_members: list[int] = []
         self._ring_keys: list[int] = []
         if not self._settings.has_serf:
             cluster.command(layout.OPEN_UPDATES, [0])
+
+    def set_delay_bins(self, bins: Sequence[float]) -> None:
+        """Set the ascending values to which the delays of deliveries are rounded up."""
+        self._settings.delay_bin_count = len(bins)
+        self._tables.allocate("delay_bins", len(bins))[:] = bins
 
     def add_key(self) -> int:
         """Return a new key for updates."""
@@ -79,26 +77,28 @@ class ModelApplication:
         settings.heartbeat_period = period
         settings.entry_bytes, settings.tombstone_bytes = entry_bytes, tombstone_bytes
 
-    def set_rejoins(self, interval: float) -> None:
-        """Make each member join all seeds at this interval."""
+    def start_rejoins(self, interval: float, rng: np.random.Generator) -> None:
+        """Make each member join all seeds at this interval. Running ones get a random phase."""
         self._settings.rejoin_interval = interval
+        for member in range(self._state.count):
+            schedule_tick(self._tables.pool, member, layout.REJOIN_SEEDS, rng.random() * interval)
+            self._tables.reserve_events()
 
-    def add_member(self, member: int, *, is_in_ring: bool, is_seed: bool) -> None:
-        """Give a member its roles, before it first starts."""
-        carrier = self._tables.pool.carriers[member]
-        carrier.is_seed, carrier.ring_key = is_seed, self.add_key() if is_in_ring else layout.NO_KEY
+    def set_seed(self, member: int, *, is_seed: bool) -> None:
+        """Say whether the others rejoin a member, before it first starts."""
+        self._tables.pool.carriers[member].is_seed = is_seed
+
+    def set_in_ring(self, member: int, *, is_in_ring: bool) -> None:
+        """Say whether a member has an entry in the ring, before it first starts."""
+        key = self.add_key() if is_in_ring else layout.NO_KEY
+        self._tables.pool.carriers[member].ring_key = key
         if is_in_ring:
             self._ring_members.append(member)
-            self._ring_keys.append(carrier.ring_key)
+            self._ring_keys.append(key)
 
-    def converge(self, rng: np.random.Generator) -> None:
-        """Start the timers of a pool that has long been running, with its last heartbeats."""
+    def converge_ring(self, rng: np.random.Generator) -> None:
+        """Start the ring of a pool that has long been running, with its last heartbeats."""
         tables, state, settings, pool = self._tables, self._state, self._settings, self._tables.pool
-        for member in range(state.count if settings.rejoin_interval else 0):
-            schedule_tick(
-                pool, member, layout.REJOIN_SEEDS, rng.random() * settings.rejoin_interval
-            )
-            tables.reserve_events()
         if not (count := len(self._ring_keys)):
             return
         order, phases = (

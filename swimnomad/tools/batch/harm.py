@@ -15,8 +15,8 @@ from statistics import fmean
 from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Quantity
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import measures
 from swimnomad.tools.batch.measures import NEVER, show_number

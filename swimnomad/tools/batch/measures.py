@@ -14,7 +14,8 @@ from functools import partial
 from operator import attrgetter
 
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
-from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
+from swimnomad.scenario.results.measures import Figure, Quantity
+from swimnomad.scenario.results.result import Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 

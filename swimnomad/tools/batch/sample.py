@@ -4,7 +4,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from swimnomad.scenario.results.result import Quantity, Result
+from swimnomad.scenario.results.measures import Quantity
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER, estimate
 from swimnomad.tools.batch.statistics import is_changed
 

@@ -5,7 +5,8 @@ from functools import cache
 from pathlib import Path
 
 SIMULATION_PARTS = (
-    *("errors", "base", "protocol", "nomad", "journal", "sim", "scenario", "products"),
+    *("errors", "base", "protocol", "nomad", "journal", "sim", "products"),
+    *("scenario", "features"),
 )
 """The directories and modules in this package that a simulated run imports."""
 

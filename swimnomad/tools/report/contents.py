@@ -13,8 +13,9 @@ import msgspec
 from swimnomad.base.prose import plural, times
 from swimnomad.scenario.expect.flap_text import describe_cause, describe_fault
 from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Detection, Quantity, WriteOutage, declared_figures
+from swimnomad.scenario.results.result import Detection, WriteOutage, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.statistics import nearest_rank

@@ -12,7 +12,8 @@ from operator import attrgetter
 from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.facts.events import Outcome
-from swimnomad.scenario.results.result import Quantity, Result, declared_figures
+from swimnomad.scenario.results.measures import Quantity
+from swimnomad.scenario.results.result import Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
 from swimnomad.tools.batch.statistics import Estimate, percentile

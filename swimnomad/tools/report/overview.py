@@ -15,7 +15,8 @@ from swimnomad.base.prose import plural
 from swimnomad.scenario.expect.flap_text import flap_rows
 from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.results.check_text import RUN_STATUS
-from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
+from swimnomad.scenario.results.measures import Figure, Quantity
+from swimnomad.scenario.results.result import Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs

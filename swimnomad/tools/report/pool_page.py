@@ -9,7 +9,7 @@ import msgspec
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.results.check_text import CHECK_STATUS
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, result_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.axes import Axis
 from swimnomad.tools.report.contents import figures_in
@@ -35,7 +35,7 @@ def pool_page(record: RunRecord, style: str) -> str:
     header, fields = record.header, (record.ending and record.ending.result) or {}
     result = None
     with suppress(msgspec.ValidationError):
-        result = msgspec.convert(fields, Result)
+        result = result_of(fields)
     title = header.scenario or "Unnamed run"
     about = f"{plural(header.nodes, 'node')} on the model, seed {header.seed}"
     figures = (tag("div", tag("dt", name), tag("dd", text)) for name, text in figures_in(fields))

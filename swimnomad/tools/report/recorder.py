@@ -47,7 +47,7 @@ from swimnomad.scenario.facts.events import (
 )
 from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess, OperationEnded
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH, QueueDepthSeen
-from swimnomad.scenario.results.result import RunEnded
+from swimnomad.scenario.results.result import RunEnded, flat_fields
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
     VERSION,
@@ -380,7 +380,7 @@ class Recorder(LineMaker):
             case TrafficSampled() | PoolSampled() if self._writer is not None:
                 self._writer.write_due()
             case RunEnded(now, result):
-                self.stop(now, msgspec.to_builtins(result))
+                self.stop(now, flat_fields(result))
             case RunClosed():
                 self.close()
             case _:

@@ -28,7 +28,7 @@ from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS, accepts_true
 from swimnomad.scenario.files.writing import written_value
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster, cluster_fields
 from swimnomad.scenario.spec.initial_conditions import Adaptation
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
@@ -286,7 +286,7 @@ def _check_top(key: str) -> None:
         return
     below = {name: f"cluster.overrides.{name}" for name in SETTING_KINDS}
     below |= {name: f"network.{name}" for name in fields_of(NetworkSpec)}
-    below |= {name: f"cluster.{name}" for name in fields_of(ScenarioCluster)}
+    below |= {name: f"cluster.{name}" for name in cluster_fields()}
     if top in below:
         raise UsageError(f"--set {key}: unknown key; did you mean {below[top]!r}?")
     raise UsageError(f"--set {key}: unknown key; expected one of {choices(top, TOP_KEYS)}")

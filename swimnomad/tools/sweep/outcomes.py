@@ -14,13 +14,8 @@ from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import describe_timings
-from swimnomad.scenario.results.result import (
-    SPREAD_FIELDS,
-    SPREAD_STEPS,
-    Quantity,
-    Result,
-    SkippedTime,
-)
+from swimnomad.scenario.results.measures import Quantity
+from swimnomad.scenario.results.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
 from swimnomad.tools.batch.check_measures import measures_of_check
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (

@@ -16,7 +16,7 @@ import msgspec
 
 from swimnomad.base.cache_directory import cache_directory
 from swimnomad.errors import UsageError, error_text
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, flat_fields, result_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.simulation_code import simulation_version
 
@@ -105,15 +105,19 @@ class RunStore:
 
     def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
         """Return the cached result of a run, or None if it is missing or unreadable."""
-        result = self.find(run_digest(scenario, seed, on), Result)
-        # The name is not part of the key, so the cached result may have a different one.
-        return result and msgspec.structs.replace(result, scenario=scenario.name)
+        if (fields := self.find(run_digest(scenario, seed, on), dict[str, object])) is None:
+            return None
+        try:
+            # The name is not part of the key, so the cached result may have a different one.
+            return result_of({**fields, "scenario": scenario.name})
+        except msgspec.ValidationError:
+            return None
 
     def put(self, scenario: Scenario, result: Result) -> None:
         """Cache the result of a run, unless an earlier write failed."""
-        self.keep(run_digest(scenario, result.seed, result.backend), result)
+        self.keep(run_digest(scenario, result.seed, result.backend), flat_fields(result))
 
-    def find[Cached: msgspec.Struct](self, key: bytes, kind: type[Cached]) -> Cached | None:
+    def find[Cached](self, key: bytes, kind: type[Cached]) -> Cached | None:
         """Return the value with this key, or None if it is missing or unreadable."""
         if not self._can_read:
             return None
@@ -127,7 +131,7 @@ class RunStore:
             self._warn(f"cannot read {self.path}: {error}; continuing without cached results")
             return None
 
-    def keep(self, key: bytes, value: msgspec.Struct) -> None:
+    def keep(self, key: bytes, value: object) -> None:
         """Cache a value under a key that covers `run_digest`, unless an earlier write failed."""
         if not self._can_write:
             return

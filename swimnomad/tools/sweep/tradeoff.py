@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.results.result import Quantity
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.tools.batch.harm import SEVERITY
 from swimnomad.tools.batch.measures import (
     DETECTION,

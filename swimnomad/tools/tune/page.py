@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.results.result import Quantity
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.report.markup import table as html_table
 from swimnomad.tools.sweep.tradeoff import Point, scatter_chart, sweep_style

@@ -20,7 +20,7 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.leadership import LeadershipClaimed
@@ -154,7 +154,7 @@ def _fault_text(word: str | None, node: str | None) -> str:
     """Describe a fault, such as `the pause on n4`; return an empty string for none."""
     if word is None:
         return ""
-    noun = FAULT_NOUNS.get(word, f"{word} fault").removeprefix("a ")
+    noun = fault_noun(word, f"{word} fault").removeprefix("a ")
     return f"the {noun}" + (f" on {node}" if node else "")
 
 

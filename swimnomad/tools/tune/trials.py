@@ -28,9 +28,8 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
 from swimnomad.scenario.steps.base.check import Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep, all_steps
 from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
-from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep
 from swimnomad.sim.tcp_packets import tcp_settings
 from swimnomad.tools.tune.causes import FalsePositiveCause
@@ -38,6 +37,7 @@ from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.simulation import Trial
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
+lazy from swimnomad.features.ring.keys import RingKeys
 
 OutageKind = Literal["pause", "stall"]
 """A pause of one member's process, or a stall of the network."""
@@ -298,7 +298,7 @@ def _with_least_ring(scenario: Scenario, steps: Sequence[TimedStep]) -> Scenario
     already sends packets in every gossip tick, and a larger one only makes them longer.
     """
     cluster, network = scenario.cluster, scenario.network
-    if not cluster.has_ring or cluster.ring != ():
+    if not cluster.background_rate or cluster.of(RingKeys).ring != ():
         return scenario
     delay = max(one.latency.longest if one.latency else 0.0 for one in (network, *network.links))
     is_calm = not (network.highest_loss or network.stalls) and all(
@@ -308,7 +308,7 @@ def _with_least_ring(scenario: Scenario, steps: Sequence[TimedStep]) -> Scenario
     if not (is_calm and tcp_settings(cluster.settings).is_reliable(delay)):
         busy = math.ceil(BUSY_HEARTBEATS * cluster.agent_values["heartbeat_period"])
         size = min(busy, cluster.size)
-    return msgspec.structs.replace(scenario, cluster=msgspec.structs.replace(cluster, ring=size))
+    return msgspec.structs.replace(scenario, cluster=cluster.with_keys(RingKeys(size)))
 
 
 def _without_raft(cluster: ScenarioCluster) -> ScenarioCluster:

@@ -8,8 +8,8 @@ These pools are therefore saturated by about six new updates per second.
 from collections import Counter
 from itertools import accumulate
 
+from swimnomad.features.updates.facts import UpdatesCounted, UpdateStream
 from swimnomad.scenario.facts.queues import Backlog, QueueDepthSeen
-from swimnomad.scenario.facts.updates import UpdatesCounted, UpdateStream
 from swimnomad.scenario.run import RunOptions, run_scenario
 from tests.interop.oracle.churn import rows_of
 from tests.interop.oracle.details import SAMPLE_INTERVAL

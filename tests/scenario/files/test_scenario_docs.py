@@ -7,7 +7,7 @@ import msgspec
 import pytest
 import yaml
 
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.reading import LATENCIES, TRACES
 from swimnomad.scenario.files.reference import with_tables
@@ -53,7 +53,7 @@ def test_every_key_is_documented() -> None:
         *TOP_KEYS,
         *STEP_KEYS,
         *EXPECT_KEYS,
-        *CONDITIONS,
+        *conditions(),
         *(field.encode_name for field in msgspec.structs.fields(ScenarioCluster)),
         *(field.encode_name for field in msgspec.structs.fields(NetworkSpec)),
     ]

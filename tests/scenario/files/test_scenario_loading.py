@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from swimnomad.base.faults import Latency
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.expect.views import StatusCheck
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.steps import STEPS
@@ -79,7 +79,7 @@ def written(directory: Path, text: str) -> Path:
 def test_released_keywords_are_still_accepted() -> None:
     assert set(STEPS) >= set(ALL_STEPS)
     assert set(CHECKS) >= set(ALL_CHECKS)
-    assert set(CONDITIONS) <= set(CHECKS)
+    assert set(conditions()) <= set(CHECKS)
 
 
 def test_file_is_parsed_into_typed_values(tmp_path: Path) -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
+from swimnomad.features.ring.settings import ring_settings
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import read_configuration
-from swimnomad.products.ring import ring_settings
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.batch.rollouts import rollout_outcome

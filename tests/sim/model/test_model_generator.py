@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.model_vocabulary import CHECK_WORDS, STEP_WORDS
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import all_steps
 from tests.sim.model import differences
 from tests.sim.model.mixed_scenarios import scenario_text
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from swimnomad.scenario.results.result import Quantity
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.tools.batch.measures import NEVER, estimate, show_interval, show_number
 from swimnomad.tools.batch.statistics import Estimate, is_changed, mean_count
 

@@ -46,7 +46,7 @@ from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioClu
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.links import needs_carrier
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import all_steps
 
 log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"

@@ -35,7 +35,7 @@ from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.base.step import all_steps
 
 START_TIME, START_TIME_EACH = 60.0, 3.0
 """Default seconds to wait for nodes to start: a base value, plus an amount per node."""

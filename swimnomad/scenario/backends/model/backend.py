@@ -2,6 +2,7 @@
 
 import random
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from itertools import starmap
 
 import numpy as np
@@ -20,6 +21,7 @@ from swimnomad.scenario.backends.model.observer import ModelObserver
 from swimnomad.scenario.backends.model.requests import ModelRequests
 from swimnomad.scenario.backends.model.samples import PoolSampler
 from swimnomad.scenario.backends.model.user_events import ModelUserEvents
+from swimnomad.scenario.backends.shared.feature_parts import FeatureParts
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.nodes import NodeAdded
@@ -32,13 +34,12 @@ from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.scenario.steps.base.links import LinkRule
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
 from swimnomad.sim.model.rest import ModelGossip
 from swimnomad.sim.rest import Part
-lazy from swimnomad.scenario.backends.model.updates import ModelUpdates
-lazy from swimnomad.scenario.backends.shared import load_rest
+lazy from swimnomad.scenario.backends.model.rejoins import ModelRejoins
+lazy from swimnomad.sim.model.application import ModelApplication
 
 
 class ModelBackend(Backend):
@@ -47,10 +48,10 @@ class ModelBackend(Backend):
     name = "model"
 
     def __init__(self, scenario: Scenario, stream: EventStream, seed: int) -> None:
-        self._spec = spec = scenario.cluster
-        self._stream, self._settle = stream, scenario.settle
+        self.spec = spec = scenario.cluster
+        self.stream, self._settle = stream, scenario.settle
         storm, has_serf = storm_of(scenario), spec.definition.serf
-        self._nodes = nodes = NodeArrays(stream, storm.nodes)
+        self.nodes = nodes = NodeArrays(stream, storm.nodes)
         self._places = ModelPlaces(scenario.network, spec.node_places, storm.nodes)
         self._starts_empty = spec.start == "empty" and not skips_joins(scenario)
         count = 0 if self._starts_empty else sum(spec.sizes.values())
@@ -60,14 +61,12 @@ class ModelBackend(Backend):
         cluster.tables.check_memory = check_model_memory
         cluster.tables.check_key_memory = check_key_memory
         cluster.tables.reserve(storm.in_flux)
-        has_updates = any(one.args.updates for one in all_steps(scenario.steps))
-        has_application = has_updates or spec.has_ring or spec.rejoin_interval
-        is_zoned = self._places.count > 1 and (has_application or not scenario.steps)
-        if is_zoned or any(isinstance(one.args, LoadCheck) for one in scenario.expect):
+        has_load_check = any(isinstance(one.args, LoadCheck) for one in scenario.expect)
+        if has_load_check or (self._places.count > 1 and not scenario.steps):
             cluster.count_members(self._places.zones)
         self._user_events = ModelUserEvents(cluster)
         sent = self._user_events.sent
-        self._observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
+        self.observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
         self._links = ModelLinks(cluster.network, nodes)
         self._leaves = LeaveWaits(cluster)
         self._requests = ModelRequests(cluster, nodes, self.wait_until)
@@ -81,17 +80,24 @@ class ModelBackend(Backend):
         """Total running time of all nodes. A float's rounding would depend on an observer."""
         self.tasks = VirtualTasks(self)
         stream.listen(NodeAdded, self._on_added)
-        self._seed, self._event_ids = seed, random.Random(seed)
-        self._updates: ModelUpdates | None = None
+        self._event_ids = random.Random(seed)
+        self.phases = np.random.default_rng(seed)
+        """Gives the phases of the application's timers in a cluster that starts converged."""
         self.parts: list[Part] = [ModelGossip(cluster, nodes.numbers_of)]
-        if has_application:
-            self.parts.append(load_rest.UpdatesPart(stream.facts, spec))
-            if spec.rejoin_interval:
-                self.parts.append(load_rest.RejoinsPart(stream.facts, spec))
-            if spec.has_ring:
-                self.parts.append(load_rest.RingPart(stream, spec))
-            sample = self._observer.queues.sample
-            self._updates = ModelUpdates(self, cluster, spec, nodes, stream, sample)
+        if spec.rejoin_interval:
+            self.parts.append(ModelRejoins(self.application, spec, nodes, stream, self.phases))
+        self._feature_parts = FeatureParts(self)
+        self._feature_parts.add(scenario.features, spec)
+
+    @cached_property
+    def application(self) -> ModelApplication:
+        """What the members gossip besides membership. Its first use must precede their start."""
+        if self._places.count > 1:
+            self.cluster.count_members(self._places.zones)
+        return ModelApplication(self.cluster)
+
+    def ability(self, kind: type) -> object:
+        return self._feature_parts.implementing(kind)
 
     @property
     def now(self) -> float:
@@ -104,9 +110,9 @@ class ModelBackend(Backend):
         for group in (name for name, its in cluster.groups.items() if its.overrides):
             names = [name for name, its in cluster.node_groups.items() if its == group]
             self._tune(names, cluster.node_settings(names[0]))
-        if self._updates is not None:
-            await self._updates.open(self._seed)
-        for member in range(len(self._nodes.names) if self._starts_empty else 0):
+        for part in self._feature_parts:
+            await part.open()
+        for member in range(len(self.nodes.names) if self._starts_empty else 0):
             self.cluster.start(member, [0] if member else [])
             await self.wait_until(self.now + BOOT_SPACING)
 
@@ -128,37 +134,37 @@ class ModelBackend(Backend):
         """Advance to `until` and return True, unless a task is ready before that."""
         if self._leaves.wake_finished():  # A leave may end at the time of a command.
             return False
-        running = int(np.count_nonzero(self._nodes.running))
+        running = int(np.count_nonzero(self.nodes.running))
 
         def is_needed() -> bool:
             return self._leaves.wake_finished() | bool(must_stop and must_stop())
 
         while True:
             if (stop := min(until, self._actions.next_time)) > self.now:
-                self._stream.end_moment(self.now)
+                self.stream.end_moment(self.now)
             start, has_arrived = self.now, self.cluster.run_until(stop, is_needed)
             self._node_nanoseconds += (round(self.now * 1e9) - round(start * 1e9)) * running
             while entry := self._actions.take(self.now):
                 run_to_end(entry.action())
             if not has_arrived or self.now >= until:
                 break
-        self._observer.queues.report_drops()
+        self.observer.queues.report_drops()
         return has_arrived
 
     async def _sample(self) -> None:
-        self._stream.emit(self._sampler.sample())
-        self.do_at(self.now + self._spec.scale, self._sample)
+        self.stream.emit(self._sampler.sample())
+        self.do_at(self.now + self.spec.scale, self._sample)
 
     async def _sample_queues(self) -> None:
-        self._observer.queues.sample()
+        self.observer.queues.sample()
 
     def set_rules(self, rules: Mapping[str, LinkRule]) -> None:
         """Replace all active link rules."""
         self._links.set_rules(rules)
 
     def _on_added(self, added: NodeAdded) -> None:
-        replaced = self._nodes.number_of(added.replaces) if added.replaces else None
-        member = self._nodes.number_of(added.node)
+        replaced = self.nodes.number_of(added.replaces) if added.replaces else None
+        member = self.nodes.number_of(added.node)
         self.cluster.network.place(member, self._places.add(member, added.region, replaced))
 
     async def start(
@@ -166,13 +172,13 @@ class ModelBackend(Backend):
     ) -> None:
         """Boot a new node."""
         self._tune([name], settings)
-        self.cluster.start(self._nodes.number_of(name), self._numbers(join))
-        self._observer.update()
+        self.cluster.start(self.nodes.number_of(name), self._numbers(join))
+        self.observer.update()
 
     def _tune(self, names: Sequence[str], settings: NodeSettings) -> None:
         config = next((its for values, its in self._configs if values == settings.values), None)
         if config is None:
-            config = member_config(self._spec, settings.gossip)
+            config = member_config(self.spec, settings.gossip)
             self._configs.append((settings.values, config))
         self.cluster.tune(self._numbers(names), config)
 
@@ -188,9 +194,9 @@ class ModelBackend(Backend):
         new_address: bool,
         join: Sequence[str],
     ) -> None:
-        member, product = self._nodes.number_of(name), self._spec.definition
+        member, product = self.nodes.number_of(name), self.spec.definition
         self._tune([name], settings)
-        values = {**settings.values, **product.fixed_values(self._spec.version)}
+        values = {**settings.values, **product.fixed_values(self.spec.version)}
         has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
         rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
         snapshot = layout.FULL_SNAPSHOT if rejoins else layout.CLOCK_ONLY
@@ -198,17 +204,17 @@ class ModelBackend(Backend):
         self.cluster.start(
             member, self._numbers(join), snapshot if same_data else layout.NO_SNAPSHOT
         )
-        self._observer.update()
+        self.observer.update()
 
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
         members = self._numbers(names)
-        limit = self.now + OPERATION_TIMEOUT * self._spec.scale
+        limit = self.now + OPERATION_TIMEOUT * self.spec.scale
         self.cluster.leave(members)
-        self._observer.update()
+        self.observer.update()
         has_left = [await self._leaves.wait_for(member, limit) for member in members]
         self.cluster.kill(members)
-        self._observer.update()
+        self.observer.update()
         if not all(has_left):
             text = (
                 f"leave at {names[has_left.index(False)]} timed out after {OPERATION_TIMEOUT:g} s"
@@ -217,29 +223,29 @@ class ModelBackend(Backend):
 
     async def kill(self, name: str) -> None:
         self.cluster.kill(self._numbers([name]))
-        self._observer.update()
+        self.observer.update()
 
     async def pause(self, name: str) -> None:
         self.cluster.pause(self._numbers([name]))
-        self._observer.update()
+        self.observer.update()
 
     async def resume(self, name: str) -> None:
-        self._observer.update()  # Its outdated list counts, although its input repairs it at once.
+        self.observer.update()  # Its outdated list counts, although its input repairs it at once.
         self.cluster.resume(self._numbers([name]))
-        self._observer.update()
+        self.observer.update()
 
     async def starve(self, name: str, delay: Latency) -> None:
-        self.cluster.starve(self._nodes.number_of(name), delay)
-        self._observer.update()
+        self.cluster.starve(self.nodes.number_of(name), delay)
+        self.observer.update()
 
     async def limit_cpu(self, name: str, share: float) -> None:
         quota, period = quota_of(share)
-        self.cluster.limit_cpu(self._nodes.number_of(name), quota / 1e6, period / 1e6)
-        self._observer.update()
+        self.cluster.limit_cpu(self.nodes.number_of(name), quota / 1e6, period / 1e6)
+        self.observer.update()
 
     async def feed(self, name: str) -> None:
-        self.cluster.feed(self._nodes.number_of(name))
-        self._observer.update()
+        self.cluster.feed(self.nodes.number_of(name))
+        self.observer.update()
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         await self._requests.join(names, to)
@@ -252,25 +258,20 @@ class ModelBackend(Backend):
         await self._requests.set_tags(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        wire = self._spec.definition.user_event(event, payload, self._event_ids.randbytes(16))
-        self._user_events.send(name, self._nodes.number_of(name), event, *wire)
-        self._observer.update()
-
-    def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
-        """Send an update; see `Broadcasting`."""
-        assert self._updates is not None
-        self._updates.send(name, place, size, key)
+        wire = self.spec.definition.user_event(event, payload, self._event_ids.randbytes(16))
+        self._user_events.send(name, self.nodes.number_of(name), event, *wire)
+        self.observer.update()
 
     async def take_samples(self) -> None:
-        if self._updates is not None:
-            self._updates.report()
+        for part in self._feature_parts:
+            part.take_samples()
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic of each node. It is counted only if the scenario needs it."""
         if not self.cluster.tables.pool.settings.counts_members:
             return {}
-        rows = self.cluster.tables["sent_by"][: len(self._nodes.names)].tolist()
-        return dict(zip(self._nodes.names, starmap(self._usage, rows), strict=True))
+        rows = self.cluster.tables["sent_by"][: len(self.nodes.names)].tolist()
+        return dict(zip(self.nodes.names, starmap(self._usage, rows), strict=True))
 
     async def total_usage(self) -> Usage:
         """Return the total traffic sent by all nodes."""
@@ -285,9 +286,9 @@ class ModelBackend(Backend):
         return usage, self._node_nanoseconds / 1e9
 
     def _usage(self, datagrams: int, streams: int, size: float, cross_zone: float | None) -> Usage:
-        connections = streams + datagrams * (self._spec.definition.packets == "tcp")
+        connections = streams + datagrams * (self.spec.definition.packets == "tcp")
         between_zones = None if cross_zone is None or self._places.count < 2 else round(cross_zone)
         return Usage(datagrams + streams, round(size), 0, connections, between_zones)
 
     def _numbers(self, names: Sequence[str]) -> list[int]:
-        return list(map(self._nodes.number_of, names))
+        return list(map(self.nodes.number_of, names))

@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from swimnomad.scenario.spec.targets import matching, of_step, random_pick
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import all_steps
 from swimnomad.scenario.steps.boots import StartStep
-from swimnomad.scenario.steps.loops import EACH, all_steps
+from swimnomad.scenario.steps.loops import EACH
 
 SAMPLE_MAX = 200
 """Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""

@@ -139,7 +139,6 @@ def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], in
         tags=dict(pool.tags),
         metadata=pool.metadata,
         name_length=pool.name_length,
-        ring=0,
         groups={
             names[0]: NodeGroup(tuple(names), tags=dict(tags)) for tags, names in tagged.items()
         },

@@ -1,7 +1,7 @@
 """The `sim` backend: runs scenarios deterministically from a seed, in virtual time."""
 
 import random
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Container, Coroutine, Mapping, Sequence
 from copy import copy
 from functools import cached_property, partial
 from itertools import product
@@ -26,6 +26,7 @@ from swimnomad.protocol.serf.inputs import (
 )
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget, Leave
+from swimnomad.scenario.backends.shared.feature_parts import FeatureParts
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import NodeCores
@@ -52,7 +53,6 @@ from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 lazy from swimnomad.base.cpu_quotas import quota_of
 lazy from swimnomad.journal.writer import Journal, OnLines
-lazy from swimnomad.scenario.backends.shared.load_rest import RingPart, UpdatesPart
 lazy from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
 lazy from swimnomad.scenario.backends.sim.app_choice import application_of
 lazy from swimnomad.scenario.backends.sim.app_cluster import AppCluster, AppOutputs
@@ -62,12 +62,10 @@ lazy from swimnomad.scenario.backends.sim.clients import OutsideClients
 lazy from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 lazy from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 lazy from swimnomad.scenario.backends.sim.rejoins import Rejoins
-lazy from swimnomad.scenario.backends.sim.ring import SimRing
 lazy from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 lazy from swimnomad.scenario.backends.sim.server_control import SimServers
 lazy from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 lazy from swimnomad.scenario.backends.sim.twins import Twins
-lazy from swimnomad.scenario.backends.sim.update_log import UpdateLog
 lazy from swimnomad.scenario.backends.sim.watch import SimWatch
 lazy from swimnomad.sim.excess import Excess
 lazy from swimnomad.sim.idle import IdleSkipper
@@ -84,7 +82,11 @@ Observe = Callable[[World], None]
 
 
 class SimBackend(Backend):
-    """Implements `Backend` on top of a `SimCluster`."""
+    """Implements `Backend` on top of a `SimCluster`.
+
+    The parts of `features` start with the cluster. That of any other feature starts when a step
+    first needs it.
+    """
 
     name = "sim"
 
@@ -95,6 +97,7 @@ class SimBackend(Backend):
         journal_path: Path | None = None,
         make_core: CoreFactory | None = None,
         *,
+        features: Container[str] = (),
         observe: Observe | None = None,
         has_journal: bool = True,
         on_disk_full: Callable[[OSError], None] | None = None,
@@ -105,7 +108,7 @@ class SimBackend(Backend):
         on_app_effect: Callable[[float, str, Value], None] | None = None,
     ) -> None:
         self._logs, self._app, self._on_app_effect = logs, app, on_app_effect
-        self._stream, self._facts = stream, stream.facts
+        self.stream, self.facts = stream, stream.facts
         self._app_traffic = Traffic()
         self._journal = None
         if has_journal:
@@ -120,27 +123,27 @@ class SimBackend(Backend):
         if has_invariants:
             self.invariants = Invariants(
                 self.world,
-                bound=lambda nodes: self._spec.bound(nodes).total,
-                patience=lambda nodes: self._spec.bound(nodes).patience,
-                address_change=lambda nodes: self._spec.bound(nodes).address_change,
+                bound=lambda nodes: self.spec.bound(nodes).total,
+                patience=lambda nodes: self.spec.bound(nodes).patience,
+                address_change=lambda nodes: self.spec.bound(nodes).address_change,
             )
             self.invariants.before_violation = lambda: stream.emit(ViolationFound(self.now))
-        self._queues = QueueWatch(self.world, stream)
+        self.queues = QueueWatch(self.world, stream)
         self._core_factory = self._followed(make_core or self._make_core)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
         self.client_hosts: dict[str, Host] = {}
-        self._spec = ScenarioCluster()
+        self.spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._idle: IdleSkipper | None = None
-        self._loads: list[IdleLoad] = []
+        self.loads: list[IdleLoad] = []
         self.parts: list[Part] = []
         self._raft_parts: list[Part] = []
-        self._updates: UpdateLog | None = None
+        self._features, self._feature_parts = features, FeatureParts(self)
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Emits the traffic and the packets; None if the run has no sink."""
-        self.cores = NodeCores(self._spec)
+        self.cores = NodeCores(self.spec)
 
     @property
     def now(self) -> float:
@@ -150,7 +153,7 @@ class SimBackend(Backend):
     @cached_property
     def client_nodes(self) -> ClientNodes:
         """Nomad's clients."""
-        return ClientNodes(self.cluster, self._stream, self.client_hosts)
+        return ClientNodes(self.cluster, self.stream, self.client_hosts)
 
     def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
@@ -160,24 +163,24 @@ class SimBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
         await self._open_pool(cluster, network)
-        if self._facts.clients.lives:
+        if self.facts.clients.lives:
             await self.client_nodes.start_all(run_until, cluster.start != "empty")
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        self._spec, self.cores = cluster, self._make_cores(cluster)
+        self.spec, self.cores = cluster, self._make_cores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self._operations = Operations(self.cluster, cluster.scale)
         self.cluster.join_retry = cluster.definition.join_retry
         self.cluster.ignores_old_events = cluster.definition.ignores_old_events
         self._events = events = SimEvents(
-            self._stream, self._names, self.host_of, cluster.definition.event_prefix
+            self.stream, self._names, self.host_of, cluster.definition.event_prefix
         )
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
         has_swim = not cluster.has_own_protocol
-        self._stream.emit(ListsDescribed(0.0, show_suspicions=has_swim, show_probes=True))
-        if self._stream.is_watched:
+        self.stream.emit(ListsDescribed(0.0, show_suspicions=has_swim, show_probes=True))
+        if self.stream.is_watched:
             self.watch = self._make_watch()
             self.watch.follow_servers(self.cluster)
         self._sites = sites_in_turn(network.sites)
@@ -186,7 +189,10 @@ class SimBackend(Backend):
         self._assign_sites(*cluster.all_places)
         self.world.network.has_zones = len(network.sites or cluster.zones or cluster.regions) > 1
         self._add_parts(cluster)
-        ring = self._start_loads(cluster)
+        self._start_rejoins(cluster)
+        self._feature_parts.add(self._features, cluster)
+        for part in self._feature_parts:
+            await part.open()
         if cluster.definition.packets == "tcp" and not cluster.runs_commands:
             self.world.network.send_over_tcp = self._tcp_packets.send
         self.world.network.default_link = default_link(network)
@@ -202,13 +208,11 @@ class SimBackend(Backend):
                 clusters.setdefault(cluster.label_of(name), []).append(host)
             for hosts in clusters.values():
                 self.cluster.converge(hosts)
-                self._stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
-                if ring is not None:
-                    ring.converge(hosts)
+                self.stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
             return
         firsts: dict[str, str] = {}
         regions = cluster.node_regions
-        for name in sorted(regions, key=self._facts.nodes.tests.__contains__):
+        for name in sorted(regions, key=self.facts.nodes.tests.__contains__):
             spec = self.cores.initial_spec(name, regions[name])
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
@@ -226,29 +230,26 @@ class SimBackend(Backend):
             self.parts += self._raft_parts
         if cluster.runs_own_code:
             if cluster.has_own_protocol:
-                self.parts.append(ObservedGossip(self, self._facts, cluster))
-            self.parts.append(OwnCode(self, self._facts, cluster))
+                self.parts.append(ObservedGossip(self, self.facts, cluster))
+            self.parts.append(OwnCode(self, self.facts, cluster))
 
-    def _start_loads(self, cluster: ScenarioCluster) -> SimRing | None:
-        """Start what the product's application sends by itself, and return its ring."""
+    def _start_rejoins(self, cluster: ScenarioCluster) -> None:
         if (cluster.rejoin or cluster.definition.dskit) and not cluster.runs_own_code:
-            self._loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
+            self.loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
             self.parts.append(rejoins)
-        if not cluster.has_ring:
-            return None
-        self.parts.append(RingPart(self._stream, cluster))
-        self._loads.append(ring := SimRing(self.world, cluster, self.cores, self._stream))
-        return ring
+
+    def ability(self, kind: type) -> object:
+        return self._feature_parts.implementing(kind)
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return NodeCores(cluster)
 
     def _make_watch(self) -> SimWatch:
-        sockets = SocketMessages(self._facts.faults) if self._facts.apps.is_simulated else None
+        sockets = SocketMessages(self.facts.faults) if self.facts.apps.is_simulated else None
         if sockets is not None:
-            self._stream.listen(ViewChanged, sockets.observe)
+            self.stream.listen(ViewChanged, sockets.observe)
         return SimWatch(
-            self.world, self._stream, self._names, self._app_traffic, sockets, self._queues
+            self.world, self.stream, self._names, self._app_traffic, sockets, self.queues
         )
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
@@ -260,7 +261,7 @@ class SimBackend(Backend):
                 self._core_factory,
                 app,
                 program_of,
-                self._stream,
+                self.stream,
                 self._names,
                 AppOutputs(self._app_traffic, self._logs, self._on_app_effect),
             )
@@ -269,15 +270,15 @@ class SimBackend(Backend):
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
         settings = raft_settings(cluster, cluster.agent_values)
-        made = ServerCluster(self.world, self._core_factory, settings, self._stream)
+        made = ServerCluster(self.world, self._core_factory, settings, self.stream)
         if self.invariants is not None and made.servers is not None:
             made.servers.report = self.invariants.report
         return made
 
     def stop_recording(self) -> None:
         """Stop updating the facts, so that memory does not grow in a run that has no result."""
-        self._stream.emit(ConvergenceTracked(self.now, is_tracked=False))
-        self._queues.stop()
+        self.stream.emit(ConvergenceTracked(self.now, is_tracked=False))
+        self.queues.stop()
         self.world.observers.remove(self._events.on_event)
         self.world.remark_observers.remove(self._events.on_remark)
         if self.cluster.servers is not None:
@@ -301,7 +302,7 @@ class SimBackend(Backend):
         if raft := self.cluster.servers:
             servers = IdleServers(self.world, raft, self.client_hosts, self._raft_parts)
         self._idle = IdleSkipper(
-            self.world, self._gossip, self._tcp_packets, servers, planned, self._loads
+            self.world, self._gossip, self._tcp_packets, servers, planned, self.loads
         )
         return self._idle
 
@@ -315,17 +316,17 @@ class SimBackend(Backend):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node."""
-        if (nodes := len(self._facts.nodes.lives)).bit_count() == 1:
+        if (nodes := len(self.facts.nodes.lives)).bit_count() == 1:
             guard_memory(self.world, nodes)  # Check more often whenever the cluster has doubled.
         spec = self.cores.configure(name, settings, region, 0)
         self._names[spec.member_name] = name
         places = self.world.network.places
-        if (origin := self._facts.nodes.origins.get(name, "")) in places:
+        if (origin := self.facts.nodes.origins.get(name, "")) in places:
             places[name] = places[origin]
         else:
             self._assign_sites(name)
         self.cluster.start(spec, join, copy_of)
-        for replaced, successor in self._facts.nodes.successors.items():
+        for replaced, successor in self.facts.nodes.successors.items():
             if successor == name and self.cluster.servers:
                 self.cluster.servers.retire(replaced)
 
@@ -366,14 +367,14 @@ class SimBackend(Backend):
         before = self.cluster.specs[name]
         spec = self.cores.configure(name, settings, before.region, before.expect)
         self.cluster.specs[name] = spec
-        if spec.member_name != before.member_name and not self._spec.runs_own_code:
+        if spec.member_name != before.member_name and not self.spec.runs_own_code:
             self._names[spec.member_name] = name
             self._events.rename(name, spec.member_name)
         if self.cores.ignores_key(name):
-            self._stream.emit(AgentWarned(self.now, "stored-keyring", (name,)))
+            self.stream.emit(AgentWarned(self.now, "stored-keyring", (name,)))
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
         has_raft_peers = same_data and self.cluster.server(name) is not None
-        if self._spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
+        if self.spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
             self.cluster.look_ahead(name, join)
 
     def swap_addresses(self, one: str, other: str, *, renews_other: bool) -> None:
@@ -383,10 +384,10 @@ class SimBackend(Backend):
         second.move(address)
         self.cores.note_move(one)
         self.cores.note_move(other)
-        for name, peer in product((one, other), self._facts.nodes.lives):  # It may have moved back.
+        for name, peer in product((one, other), self.facts.nodes.lives):  # It may have moved back.
             member = self.cluster.members(peer).get(self.cluster.specs[name].member_name)
             if member is not None and host_of_ip(member.ip) == self.host_of(name):
-                self._stream.emit(AddressSeen(self.now, peer, name, is_right=True))
+                self.stream.emit(AddressSeen(self.now, peer, name, is_right=True))
 
     def prepare_log(self, name: str, data: str) -> None:
         disk = self.cluster.disk(name)
@@ -399,7 +400,7 @@ class SimBackend(Backend):
 
     def servers(self) -> SimServers:
         """Return the Raft servers, for the steps that look inside them."""
-        return SimServers(self.cluster, self._facts)
+        return SimServers(self.cluster, self.facts)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         await self._join(names, self.cluster.join_targets(to))
@@ -468,7 +469,7 @@ class SimBackend(Backend):
         await self._operations.finish([name], lambda operation: SetTags(operation, kept), "tags")
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        event, payload = self._spec.definition.user_event(event, payload, self._ids.randbytes(16))
+        event, payload = self.spec.definition.user_event(event, payload, self._ids.randbytes(16))
         await self._operations.finish(
             [name], lambda number: SendUserEvent(number, event, payload), "event"
         )
@@ -477,16 +478,9 @@ class SimBackend(Backend):
     def _ids(self) -> random.Random:
         return random.Random(f"{self.world.seed}/event-ids")
 
-    def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
-        if self._updates is None:
-            self.parts.append(UpdatesPart(self._facts, self._spec))
-            product = self._spec.definition
-            self._updates = UpdateLog(self.cluster, product, self._stream, self._queues.sample)
-        self._updates.send(name, place, size, key)
-
     async def take_samples(self) -> None:
-        if self._updates is not None:
-            self._updates.report()
+        for part in self._feature_parts:
+            part.take_samples()
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
         await self._operations.finish(
@@ -538,7 +532,7 @@ class SimBackend(Backend):
     @cached_property
     def _twins(self) -> Twins:
         stops_loser = self._app is None
-        return Twins(self.cluster, self._stream, self._assign_sites, stops_loser=stops_loser)
+        return Twins(self.cluster, self.stream, self._assign_sites, stops_loser=stops_loser)
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
@@ -566,21 +560,21 @@ class SimBackend(Backend):
         return self.host(name).address.host
 
     def api_name_of(self, name: str) -> str:
-        is_plain = name in self.client_hosts or self._spec.has_own_protocol
+        is_plain = name in self.client_hosts or self.spec.has_own_protocol
         return name if is_plain else self.cluster.specs[name].member_name
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Return the Raft status of those nodes that are running servers."""
         return {
-            name: msgspec.structs.replace(self._facts.raft.views[name], term=server.term)
+            name: msgspec.structs.replace(self.facts.raft.views[name], term=server.term)
             for name in names
             if (server := self.cluster.server(name))
         }
 
     @cached_property
     def _clients(self) -> OutsideClients:
-        hold_time = self._spec.definition.hold_time
-        return OutsideClients(self.cluster, hold_time, are_local=bool(self._spec.product))
+        hold_time = self.spec.definition.hold_time
+        return OutsideClients(self.cluster, hold_time, are_local=bool(self.spec.product))
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to a node, and pass the reply to `then`."""
@@ -616,10 +610,10 @@ class SimBackend(Backend):
 
     def report_counters(self) -> None:
         counts = {mtu: copy(one) for mtu, one in self.world.network.mtu_counts.items()}
-        self._stream.emit(LinksCounted(self.now, counts))
-        if self._facts.apps.is_simulated:
+        self.stream.emit(LinksCounted(self.now, counts))
+        if self.facts.apps.is_simulated:
             sent = self._app_traffic
-            self._stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
+            self.stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
 
     def violations(self) -> Sequence[str]:
         """Return the invariant violations found so far."""
@@ -637,8 +631,8 @@ class SimBackend(Backend):
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
         core = self.cores.make(spec, rng)
-        if spec.serf is not None and bound_of(core.serf.config, 1) != self._spec.bound(1):
-            self._stream.emit(AppTimingsSet(self.now))
+        if spec.serf is not None and bound_of(core.serf.config, 1) != self.spec.bound(1):
+            self.stream.emit(AppTimingsSet(self.now))
         return core
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:
@@ -648,16 +642,16 @@ class SimBackend(Backend):
             core = make_core(spec, rng)
             swim = core.serf.swim
             self._events.follow(self.world, spec.name, core.serf)
-            self._queues.follow(spec.name, core.serf, has_serf=self._spec.definition.serf)
+            self.queues.follow(spec.name, core.serf, has_serf=self.spec.definition.serf)
             swim.set_remark_listener(partial(self.world.note_remark, spec.name))
-            if self._spec.definition.packets == "tcp":
+            if self.spec.definition.packets == "tcp":
                 values = self.cores.settings_of(spec.name).values
                 loop = self._tcp_packets.start(spec.name, tcp_settings(values))
                 self.world.hosts[spec.name].gossip_loop = loop
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
             if self._logs is not None:
-                self._logs.note_start(spec.name, core.serf, self._spec.product)
+                self._logs.note_start(spec.name, core.serf, self.spec.product)
             return core
 
         return make

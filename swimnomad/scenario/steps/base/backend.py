@@ -5,7 +5,8 @@ The methods are async because nodes take time. Real agents run on trio, and simu
 
 Every backend implements `Backend`. The other protocols are optional: a step or check names the one
 that it uses as `NEEDS`, and is accepted on the backends whose class has its methods. A protocol
-that only one step uses is defined next to that step.
+that only one step uses is defined next to that step. One that a feature defines is implemented by
+that feature.
 """
 
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
@@ -98,6 +99,10 @@ class Backend(Protocol):
     def inspect_nodes(self) -> None:
         """Update what depends on the age of observations, and raise a program's failure."""
         return
+
+    def ability(self, kind: type) -> object:
+        """Return what implements an optional protocol: the backend, or the part of a feature."""
+        return self
 
     async def prepare(self, name: str, settings: NodeSettings) -> None:
         """Give a new node its machine and its address, before `Growth.start`."""
@@ -305,8 +310,8 @@ class IdleSkipping(Protocol):
 
 
 def ability[T](backend: Backend, kind: Callable[..., T]) -> T:
-    """Return a backend as one of the optional protocols, which validation has found in it."""
-    return cast("T", backend)
+    """Return an optional protocol of a backend, which validation has found in it."""
+    return cast("T", backend.ability(cast("type", kind)))
 
 
 def run_to_end[T](coroutine: Coroutine[Any, Any, T]) -> T:

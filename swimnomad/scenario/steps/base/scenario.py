@@ -2,9 +2,7 @@
 
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster, Setup
 from swimnomad.scenario.steps.base.check import Expectation
-from swimnomad.scenario.steps.base.step import (
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.step import TimedStep, all_steps
 
 
 class Scenario(Setup, frozen=True):
@@ -29,6 +27,12 @@ class Scenario(Setup, frozen=True):
     """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
     has_outside: bool = False
     """Whether real programs can join its simulated nodes. Scenario files cannot set this."""
+
+    @property
+    def features(self) -> set[str]:
+        """The features that the cluster and the steps use."""
+        of_steps = (step.args.feature for step in all_steps(self.steps))
+        return {*self.cluster.features, *filter(None, of_steps)}
 
     @property
     def lists_unfinished_steps(self) -> bool:

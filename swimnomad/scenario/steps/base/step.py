@@ -3,7 +3,7 @@
 Steps select nodes with targets, which `spec/targets.py` describes.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import ClassVar, NamedTuple
 
 from swimnomad.base.names import Value
@@ -159,3 +159,10 @@ class TimedStep(Value, frozen=True):
                 return f"{title} runs at {show_seconds(self.at)}"
             case _:
                 return ""
+
+
+def all_steps(steps: Iterable[TimedStep]) -> Iterator[TimedStep]:
+    """Yield every step, including those inside `repeat` and `rolling`."""
+    for step in steps:
+        yield step
+        yield from all_steps(step.args.inner_steps)

@@ -10,6 +10,7 @@ from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
 from swimnomad.scenario.facts.messages import NewsKind
+from swimnomad.scenario.spec.features import feature_of
 from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.steps.base.keywords import word_of
 
@@ -103,6 +104,11 @@ class StepTraits(Value, frozen=True, rename=_key):
     """Whether the step accepts `for`, `every` and `times`."""
     TEXT: ClassVar[str] = ""
     """A description that starts with a verb: `pause {who}`. Arguments are `{step.name}`."""
+
+    @property
+    def feature(self) -> str:
+        """The feature that a scenario uses by having this step; empty if there is none."""
+        return feature_of(type(self))
 
     @property
     def fault_kind(self) -> FaultKind:

@@ -66,3 +66,14 @@ class Survey:
     def server_regions(self, names: set[str]) -> list[str]:
         """Return the region of each server among some nodes, in alphabetical order."""
         return sorted(self.names[name] for name in names & self.places.servers)
+
+
+class Rules:
+    """Base class for the validation that a feature adds. One instance follows one scenario."""
+
+    def __init__(self, survey: Survey) -> None:
+        self.survey, self.cluster, self.on = survey, survey.cluster, survey.on
+
+    def cluster_problems(self) -> Problems:
+        """Yield the errors of the `cluster` section, unless it describes an attached cluster."""
+        yield from ()

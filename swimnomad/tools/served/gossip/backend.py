@@ -61,8 +61,8 @@ class ServedBackend(SimBackend):
         else:
             await super().clear_fault(name, fault_name)
 
-    def _start_loads(self, cluster: ScenarioCluster) -> None:
-        """Start no ring and no rejoins, since real peers would not understand simulated updates."""
+    def _start_rejoins(self, cluster: ScenarioCluster) -> None:
+        """Start no rejoins, since real peers would not understand their simulated state."""
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return ServedCores(cluster, self._tags, self.admission)

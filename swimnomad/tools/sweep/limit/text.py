@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.scenario.results.result import Quantity
+from swimnomad.scenario.results.measures import Quantity
 from swimnomad.tools.batch.measures import show_number
 from swimnomad.tools.batch.statistics import CONFIDENCE
 from swimnomad.tools.sweep.limit.results import DecidingCheck, Limit, LimitTable, Tally, limit_of

@@ -3,20 +3,20 @@
 import random
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import NamedTuple
 
-from swimnomad.products.product import Product
+from swimnomad.features.updates.facts import UpdatesCounted, delay_bins
+from swimnomad.features.updates.part import UpdatesPart
 from swimnomad.protocol.serf.events import UpdateReceived, UserEventReceived
 from swimnomad.protocol.serf.inputs import SendUpdate, SendUserEvent, Update
 from swimnomad.protocol.swim.effects import Event
+from swimnomad.scenario.backends.shared.feature_parts import FeaturePart
+from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK
-from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.facts.updates import COUNT_INTERVAL, UpdatesCounted, delay_bins
+from swimnomad.scenario.facts.queues import COUNT_INTERVAL
 from swimnomad.scenario.spec.payloads import STREAM_EVENT
-from swimnomad.sim.cluster import SimCluster
 
 
 @dataclass(eq=False)
@@ -48,18 +48,17 @@ def _delay_bin(seconds: float) -> float:
     return bins[bisect_left(bins, seconds)]
 
 
-class UpdateLog:
-    """The updates of one run. `on_count` is called whenever their progress is reported."""
+class SimUpdates(FeaturePart[SimBackend]):
+    """The updates of one run, from the first that is sent."""
 
-    def __init__(
-        self,
-        cluster: SimCluster,
-        product: Product,
-        stream: EventStream,
-        on_count: Callable[[], None],
-    ) -> None:
-        self._cluster, self._world, self._product = cluster, cluster.world, product
-        self._emit, self._on_count = stream.emit, on_count
+    def __init__(self, backend: SimBackend) -> None:
+        super().__init__(backend)
+        self._cluster, self._world = backend.cluster, backend.world
+        self._product, self._part = (
+            backend.spec.definition,
+            UpdatesPart(backend.stream, backend.spec),
+        )
+        backend.parts.append(self._part)
         self._rng = random.Random(f"{self._world.seed}/updates")
         self._streams: dict[str, _Stream] = {}
         self._versions: list[list[_Sent]] = []
@@ -79,7 +78,7 @@ class UpdateLog:
         self._world.exit_observers.append(self._on_exit)
         self._world.observers.append(self._on_event)
 
-    def send(self, name: str, place: str, size: int, its_key: int | None) -> None:
+    def send_update(self, name: str, place: str, size: int, its_key: int | None) -> None:
         """Make a node send an update; see `Broadcasting`."""
         now, key = self._world.now, len(self._versions)
         stream = self._streams.get(place) or self._streams.setdefault(place, _Stream())
@@ -103,21 +102,21 @@ class UpdateLog:
         else:
             self._cluster.host(name).give(SendUpdate(Update(key, version, size)))
         if stream.sent == 1:
-            self.report()
+            self.take_samples()
 
-    def report(self) -> None:
+    def take_samples(self) -> None:
         """Emit the progress of every stream."""
         for place, stream in self._streams.items():
             delays, stream.delays = stream.delays, Counter()
             abandoned, stream.abandoned = stream.abandoned, Counter()
             counts = stream.sent, stream.last_sent, stream.missing.total()
-            self._emit(UpdatesCounted(self._world.now, place, *counts, delays, abandoned))
-        self._on_count()
+            self._part.report(UpdatesCounted(self._world.now, place, *counts, delays, abandoned))
+        self._backend.queues.sample()
 
     def _report_soon(self) -> None:
         def report() -> None:
             self._is_due = False
-            self.report()
+            self.take_samples()
 
         if not self._is_due:
             self._is_due = True

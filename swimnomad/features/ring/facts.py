@@ -9,17 +9,17 @@ probe would ensure. Only ready nodes get requests, so all requests fail while no
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol, runtime_checkable
 
+from swimnomad.features.ring.settings import Request, RingSettings
 from swimnomad.protocol.cluster_events import RunEvent
-from swimnomad.scenario.facts.faults import FaultInjected, FaultLog, FaultRemoved
+from swimnomad.scenario.facts.facts import Facts, FeatureTopic
+from swimnomad.scenario.facts.faults import FaultInjected, FaultRemoved
 from swimnomad.scenario.facts.node_set import NodeSet
-from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
-from swimnomad.scenario.facts.topic import on
+from swimnomad.scenario.facts.nodes import ProcessChanged
+from swimnomad.scenario.facts.topic import FeatureAspect, on
 
-if TYPE_CHECKING:
-    from swimnomad.products.ring import Request, RingSettings
-
+RING = FeatureAspect("ring")
 SAMPLE_INTERVAL = 1.0
 """Timestamps are whole seconds, so an entry can turn unhealthy only at a whole second."""
 START_TIME = 10.0
@@ -44,6 +44,15 @@ class RingSampled(RunEvent, frozen=True):
     settings: RingSettings
     views: Sequence[RingView]
     oldest_age: float
+
+
+@runtime_checkable
+class RingSampling(Protocol):
+    """A part of a backend that makes the nodes gossip a ring."""
+
+    def sample_ring(self) -> None:
+        """Emit `RingSampled` now, and then at every whole second."""
+        ...
 
 
 @dataclass(eq=False)
@@ -77,11 +86,12 @@ class QuorumLoss(Episode):
     """The entries that one of the nodes could not use when it started."""
 
 
-class Ring:
+class Ring(FeatureTopic):
     """The hash ring of one run."""
 
-    def __init__(self, nodes: NodeTable, faults: FaultLog) -> None:
-        self._nodes, self._faults = nodes, faults
+    def __init__(self, facts: Facts) -> None:
+        super().__init__(facts)
+        nodes = facts.nodes
         self.settings: RingSettings | None = None
         """None if no ring is simulated."""
         self.unhealthy: list[UnhealthyEpisode] = []
@@ -113,7 +123,7 @@ class Ring:
         if self._sample is not None:
             self._judge(self._sample, event.time)
 
-    @on(RingSampled, "ring")
+    @on(RingSampled, RING)
     def _on_sample(self, event: RingSampled) -> None:
         self.settings = event.settings
         self._sample, self._sampled = event, self._nodes.with_life("running")

@@ -6,8 +6,19 @@ from functools import lru_cache, partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.prose import plural
-from swimnomad.protocol.serf.config import UPDATE_BYTES_MAX, UPDATE_BYTES_MIN, UPDATES_MAX
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
+from swimnomad.protocol.serf.config import (
+    UPDATE_BYTES_MAX,
+    UPDATE_BYTES_MIN,
+    UPDATES_MAX,
+    SerfConfig,
+)
+from swimnomad.protocol.serf.user_events import why_too_large
+from swimnomad.protocol.wire.serf_bodies import UserEvent
+from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.payloads import STREAM_EVENT
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Size, Targets
 from swimnomad.scenario.spec.targets import is_random
@@ -18,12 +29,14 @@ from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
-lazy from swimnomad.scenario.spec.validate_payloads import size_problem
+
+PACKET_OVERHEAD = 5
+"""The bytes of a gossip packet that one update cannot use: three headers and its length."""
 
 
 @runtime_checkable
 class Broadcasting(Protocol):
-    """A backend whose nodes can send an application's updates. It emits `UpdatesCounted`."""
+    """A part of a backend that makes nodes send updates. It emits `UpdatesCounted`."""
 
     def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
         """Send an update of the step at `place`. It replaces that step's last one with its key."""
@@ -130,3 +143,22 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
             for number in range(self.updates):
                 send(number)
         return ()
+
+
+def size_problem(cluster: ScenarioCluster, size: int, count: int) -> str:
+    """Return why the members could not send `count` updates of a size; empty if they can."""
+    product, swim = cluster.definition, gossip_settings(cluster.profile)
+    config = serf_settings(cluster.settings, SerfConfig(swim=swim))
+    if product.serf:
+        name, payload = product.user_event(STREAM_EVENT, bytes(size), bytes(16))
+        message = encode_serf(UserEvent(count, name, payload, False))
+        if not why_too_large(name, payload, message, limit := config.user_event_bytes_max):
+            return ""
+        return f"{product.title} limits the payload to {size - len(message) + limit}B, got {size}B"
+    rules, most = product.updates, config.swim.packet_bytes_max - PACKET_OVERHEAD
+    if size <= most or rules.packet_bytes_max or rules.direct_above:
+        return ""
+    return (
+        f"memberlist never sends an update that does not fit in a packet ({most}B), got {size}B; "
+        "raise `packet_bytes_max` in `overrides`"
+    )

@@ -3,23 +3,26 @@
 import math
 import random
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from swimnomad.base.names import Address
-from swimnomad.products.ring import RingSettings, ring_settings
+from swimnomad.features.ring.facts import SAMPLE_INTERVAL, RingSampled, RingView
+from swimnomad.features.ring.keys import has_ring, is_in_ring
+from swimnomad.features.ring.rest import RingPart
+from swimnomad.features.ring.settings import RingSettings, ring_settings
 from swimnomad.protocol.serf.inputs import LoadUpdates, StartHeartbeats, Update
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import HeartbeatTick
 from swimnomad.protocol.serf.updates import Updates, entry_version
-from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
-from swimnomad.scenario.facts.ring import SAMPLE_INTERVAL, RingSampled, RingView
-from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.backends.shared.feature_parts import FeaturePart
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK
+from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import BUSY
 from swimnomad.sim.idle_traffic import IdleLoad, Increment
-from swimnomad.sim.world import World
 
 STEADY_PERIODS = 12
 """The heartbeat periods over which the traffic of an idle ring is measured, before a jump.
@@ -27,15 +30,19 @@ With four, the estimate for six nodes was up to 9% off."""
 _COUNTERS = ("datagrams_sent", "datagram_bytes_sent")
 
 
-class SimRing(IdleLoad):
+class SimRing(FeaturePart[SimBackend], IdleLoad):
     """The ring of a cluster that has not booted any node yet."""
 
     replaces_packets = True
 
-    def __init__(
-        self, world: World, spec: ScenarioCluster, cores: NodeCores, stream: EventStream
-    ) -> None:
-        self._world, self._spec, self._cores = world, spec, cores
+    @classmethod
+    def is_needed(cls, cluster: ScenarioCluster) -> bool:
+        return has_ring(cluster)
+
+    def __init__(self, backend: SimBackend) -> None:
+        super().__init__(backend)
+        world, spec, stream = backend.world, backend.spec, backend.stream
+        self._world, self._spec, self._cores = world, spec, backend.cores
         self._emit, self._nodes = stream.emit, stream.facts.nodes
         self._settings = ring_settings(spec.agent_values)
         self._rng = random.Random(f"{world.seed}/ring")
@@ -46,12 +53,15 @@ class SimRing(IdleLoad):
         self._rates: list[float] = []
         self._registered: dict[str, tuple[Address, Updates | None]] = {}
         """The address and the updates of the latest process of each member of the ring."""
+        backend.parts.append(RingPart(stream, spec))
+        backend.loads.append(self)
+        stream.listen(StartedConverged, self._converge)
         world.boot_observers.append(self._on_boot)
-        world.schedule.at(world.now + SAMPLE_INTERVAL, self._sample)
+        world.schedule.at(world.now + SAMPLE_INTERVAL, self.sample_ring)
 
     def _on_boot(self, host: Host) -> None:
         name = host.name
-        if name.endswith(TWIN_MARK) or not self._spec.selects(self._spec.ring, name):
+        if name.endswith(TWIN_MARK) or not is_in_ring(self._spec, name):
             return
         settings, length = self._settings_of(name), self._spec.name_length or len(name)
         command = StartHeartbeats(
@@ -78,21 +88,21 @@ class SimRing(IdleLoad):
     def _settings_of(self, name: str) -> RingSettings:
         return ring_settings(self._cores.settings_of(name).values)
 
-    def converge(self, hosts: Iterable[Host]) -> None:
+    def _converge(self, event: StartedConverged) -> None:
         """Give each node of a cluster that starts converged the last heartbeat of all others."""
-        hosts = list(hosts)
+        hosts = [self._world.hosts[name] for name in event.nodes]
         entries = LoadUpdates(tuple(update for host in hosts for update in _last_heartbeat(host)))
         for host in hosts:
             host.give(entries)
         self._take_sample()
 
-    def _sample(self) -> None:
+    def sample_ring(self) -> None:
         world = self._world
         if world.jump is not None:
-            world.jump.polls.append(self._sample)
+            world.jump.polls.append(self.sample_ring)
             return
         self._take_sample()
-        world.schedule.at(math.floor(world.now) + SAMPLE_INTERVAL, self._sample)
+        world.schedule.at(math.floor(world.now) + SAMPLE_INTERVAL, self.sample_ring)
 
     def _take_sample(self) -> None:
         timeout, fresh_for = self._settings.heartbeat_timeout, self._settings.fresh_for

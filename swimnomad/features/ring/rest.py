@@ -1,33 +1,19 @@
-"""The rest of an application's gossip, which both simulators report as events."""
+"""The rest of the ring, which both simulators report through its samples."""
 
 import math
 from collections.abc import Iterator
 
-from swimnomad.products.ring import ring_settings
+from swimnomad.features.ring.facts import RING, SAMPLE_INTERVAL, Ring, RingSampled
+from swimnomad.features.ring.settings import ring_settings
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.node_set import NodeSet
-from swimnomad.scenario.facts.ring import SAMPLE_INTERVAL, RingSampled
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.sim.rest import Calm, Part, Sign, Unrest
+from swimnomad.sim.rest import Calm, Part, Unrest
 
 MISSED_TRANSMISSIONS = 12
 """The transmissions of a ring entry that a peer does not miss in a row. Gossip misses a peer with a
 probability of about e^-t if each node transmits t times."""
-
-
-class UpdatesPart(Part):
-    """The updates of `broadcast` steps."""
-
-    def __init__(self, facts: Facts, cluster: ScenarioCluster) -> None:
-        self._facts, self._cluster = facts, cluster
-
-    def unrest(self, calm: Calm) -> Iterator[Unrest]:
-        if missing := self._facts.updates.of_step().missing:
-            patience = self._cluster.bound(self._facts.nodes.count).total
-            text = "the updates to spread"
-            yield Unrest(text, patience, missing, can_recur=False, aspect="updates")
 
 
 class RingPart(Part):
@@ -63,15 +49,15 @@ class RingPart(Part):
         bound, sample = self._cluster.bound(self._facts.nodes.count), self._sample
         patience = self.reaction_time + self.period + bound.total
         if sample is None or self._is_ageing(sample, calm.since):
-            yield Unrest("the ring's heartbeats to arrive or time out", patience, aspect="ring")
+            yield Unrest("the ring's heartbeats to arrive or time out", patience, aspect=RING)
         if sample is not None and (count := self._count_wrong(sample)):
             text = "the copies of the ring to settle"
-            yield Unrest(text, patience, count, can_recur=False, aspect="ring")
+            yield Unrest(text, patience, count, can_recur=False, aspect=RING)
         yield Unrest("the ring's heartbeats, which never end", 0.0, aspect="queues")
 
     def _is_ageing(self, sample: RingSampled, since: float) -> bool:
         """Return whether a healthy entry is from before `since`, so that it may be the last one."""
-        if not self._facts.ring.has_ready_node and sample.time <= since + self.reaction_time:
+        if not self._facts.of(Ring).has_ready_node and sample.time <= since + self.reaction_time:
             return True
         return sample.time <= since or sample.time - sample.oldest_age < since
 
@@ -87,26 +73,3 @@ class RingPart(Part):
                 count += len(pool - observers) + len(healthy - pool) + len(unhealthy & pool)
                 unvisited -= pool
         return count
-
-
-class RejoinsPart(Part):
-    """The joins that an application repeats at an interval, on the model."""
-
-    def __init__(self, facts: Facts, cluster: ScenarioCluster) -> None:
-        self._facts, self._cluster = facts, cluster
-
-    @property
-    def period(self) -> float:
-        return self._cluster.rejoin_interval
-
-    def unrest(self, calm: Calm) -> Iterator[Unrest]:
-        cluster, nodes, lists = self._cluster, self._facts.nodes, self._facts.lists
-        if lists.converged_since is not None:
-            return
-        missing = 0
-        for side in calm.sides or (nodes.with_life("running"),):
-            seeds = (name for name in side if cluster.selects(cluster.seeds, name))
-            if (seed := next(seeds, None)) is not None:
-                missing += len(side) - 1 - len(lists.tables.peers_by_status(seed).get("alive", ()))
-        if missing > 0:
-            yield Unrest("a rejoin", 2 * self.period, missing, Sign.MISJUDGED)

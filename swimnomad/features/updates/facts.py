@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from functools import cache
 
 from swimnomad.protocol.cluster_events import RunEvent
-from swimnomad.scenario.facts.topic import on
+from swimnomad.scenario.facts.facts import Facts, FeatureTopic
+from swimnomad.scenario.facts.topic import FeatureAspect, on
 
-COUNT_INTERVAL = 1.0
-"""Seconds between a backend's reports while updates are spreading."""
+UPDATES = FeatureAspect("updates")
 _ROUNDING = 1e-12
 """The error by which a computed fraction may fall short of an equal one."""
 
@@ -87,10 +87,11 @@ def count_of(fraction: float, total: int) -> int:
     return math.ceil(round(fraction * total, 6))
 
 
-class Updates:
+class Updates(FeatureTopic):
     """The streams of updates in one run."""
 
-    def __init__(self) -> None:
+    def __init__(self, facts: Facts) -> None:
+        super().__init__(facts)
         self.streams: dict[str, UpdateStream] = {}
         """The updates of each step, by its place in the file."""
         self.changed_at = -math.inf
@@ -108,7 +109,7 @@ class Updates:
                 total.abandoned.update(stream.abandoned)
         return total
 
-    @on(UpdatesCounted, "updates")
+    @on(UpdatesCounted, UPDATES)
     def _on_counted(self, event: UpdatesCounted) -> None:
         stream = self.streams.setdefault(event.place, UpdateStream())
         if event.delays or event.sent > stream.sent:

@@ -1,27 +1,22 @@
-"""Checks of an application's gossip: the delivery of updates, backlogs, and the hash ring."""
+"""Checks of an application's gossip: the delivery of updates, and backlogs."""
 
 import math
-from collections.abc import Iterator, Mapping
-from dataclasses import astuple
-from typing import ClassVar, Literal, Self
+from collections.abc import Iterator
+from typing import ClassVar, Self
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import listed, plural
-from swimnomad.protocol.serf.bounds import ConvergenceBound
-from swimnomad.scenario.facts.queues import LOAD_TIME_MIN, Backlog
-from swimnomad.scenario.facts.ring import QuorumLoss, UnhealthyEpisode
-from swimnomad.scenario.facts.updates import COUNT_INTERVAL, UpdateStream, count_of
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.base.prose import plural
+from swimnomad.features.updates.facts import UPDATES, Updates, UpdateStream, count_of
+from swimnomad.features.updates.steps import Broadcasting
+from swimnomad.scenario.facts.queues import COUNT_INTERVAL, LOAD_TIME_MIN, Backlog
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration, Share, Targets
+from swimnomad.scenario.spec.quantities import Duration, Share
 from swimnomad.scenario.spec.units import show_fraction, show_seconds, show_short, write_share
 from swimnomad.scenario.steps.base.check import CheckKind, Expectation
-from swimnomad.scenario.steps.base.check_context import Judgement, TargetNodes, named, some
+from swimnomad.scenario.steps.base.check_context import Judgement, some
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
-from swimnomad.scenario.steps.broadcast import Broadcasting
-lazy from swimnomad.products.ring import Request
 
 
 class DeliveredCheck(CheckKind, tag="delivered"):
@@ -35,7 +30,7 @@ class DeliveredCheck(CheckKind, tag="delivered"):
     NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Broadcasting
     NEEDS_TWO: ClassVar[bool] = True
-    READS: ClassVar = ("updates",)
+    READS: ClassVar = (UPDATES,)
     SHORT: ClassVar[str] = "fraction"
     IS_FINAL: ClassVar[bool] = True
     fraction: Share = 1.0
@@ -60,7 +55,7 @@ class DeliveredCheck(CheckKind, tag="delivered"):
 
     @property
     def _stream(self) -> UpdateStream:
-        return self.scene.facts.updates.of_step(self.scene.place)
+        return self.scene.facts.of(Updates).of_step(self.scene.place)
 
     @property
     def _deadline(self) -> float:
@@ -79,7 +74,7 @@ class DeliveredCheck(CheckKind, tag="delivered"):
         now, cluster, facts = self.scene.backend.now, self.scene.cluster, self.scene.facts
         if self.within is not None:
             return now < stream.last_sent + self.within
-        return now < facts.updates.changed_at + cluster.bound(facts.nodes.count).total
+        return now < facts.of(Updates).changed_at + cluster.bound(facts.nodes.count).total
 
     def judge(self) -> Judgement:
         stream = self._stream
@@ -175,117 +170,3 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
         peak = max(peaks, key=lambda one: one.depth, default=None)
         deepest = f"; the deepest had {peak.depth:,} {peak.queue}" if peak else ""
         return f"no queue kept growing{deepest}"
-
-
-class RingCheck(CheckKind):
-    """Base class for the checks of dskit's ring, which cover all the time since their start."""
-
-    NEEDS_MEMBER: ClassVar[bool] = True
-    NEEDS: ClassVar = Broadcasting
-    KIND: ClassVar = "count"
-    READS: ClassVar = ("ring",)
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if not survey.cluster.has_ring or survey.has_outside:
-            yield Problem(key, "needs a simulated ring: the product loki, mimir or tempo")
-
-    def reaction_time(self, cluster: ScenarioCluster, bound: ConvergenceBound) -> float:
-        values = cluster.agent_values
-        return float(values["heartbeat_timeout"] + values["heartbeat_period"] + 1)
-
-
-class UnhealthyEntriesCheck(RingCheck, tag="unhealthy-entries"):
-    """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
-
-    An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old. While
-    no node has a quorum, it is also unhealthy once its node has been down for that long.
-    """
-
-    SHORT: ClassVar[str] = "max"
-    max: int = 0
-    of: Targets = ("*",)
-
-    def expected(self) -> str:
-        whose = "" if self.of == ("*",) else f" of {named(self.of, self.scene.facts)}"
-        if self.max:
-            return f"ring entries{whose} turn unhealthy at most {plural(self.max, 'time')}"
-        return f"no ring entry{whose} turns unhealthy"
-
-    def _episodes(self) -> list[UnhealthyEpisode]:
-        facts = self.scene.facts
-        nodes = TargetNodes(self.of, facts)
-        later = (one for one in facts.ring.unhealthy if one.start >= self.scene.start)
-        return [one for one in later if one.node in nodes]
-
-    def judge(self) -> Judgement:
-        count, entries = len(self._episodes()), self.scene.facts.ring.entries
-        return Judgement(count <= self.max, len(entries), count=count)
-
-    def measured(self) -> str:
-        episodes, now = self._episodes(), self.scene.backend.now
-        texts = [f"{one.node} was unhealthy {extent_text(one, now)}" for one in episodes]
-        return some(texts, "; ") or "no ring entry was unhealthy"
-
-
-class RingQuorumCheck(RingCheck, tag="ring-quorum"):
-    """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a quorum.
-
-    An entry does not count if it is unhealthy, or if its node is down, paused or partitioned away.
-    The check also fails while no node serves requests, as when all nodes are down.
-    """
-
-    SHORT: ClassVar[str] = "requests"
-    requests: Literal["all", "writes", "reads"] = "all"
-
-    def _losses(self) -> dict[Request, list[QuorumLoss]]:
-        start = self.scene.start
-        return {
-            request: [one for one in losses if one.end is None or one.end > start]
-            for request, losses in self.scene.facts.ring.losses.items()
-            if self.requests in ("all", request)
-        }
-
-    def expected(self) -> str:
-        return f"{listed(list(self._losses()))} keep their quorum in the ring"
-
-    def judge(self) -> Judgement:
-        count = sum(map(len, self._losses().values()))
-        ring = self.scene.facts.ring
-        return Judgement(not count, count + len(ring.entries) * ring.had_quorum, count=count)
-
-    def without_data(self) -> str:
-        return "the ring never had a quorum; it needs more nodes, or a lower `replication_factor`"
-
-    def measured(self) -> str:
-        losses, now = self._losses(), self.scene.backend.now
-        texts = list(loss_texts(losses, now))
-        if not self.scene.facts.ring.had_quorum:
-            texts.append(self.without_data())
-        return "; ".join(texts) or f"{listed(list(losses))} always had a quorum"
-
-
-def extent_text(episode: UnhealthyEpisode | QuorumLoss, now: float) -> str:
-    """Say on how many nodes something was wrong, and when: `on 9 nodes for 35 s from 70 s`."""
-    nodes = f"on {plural(episode.peers, 'node')} " if episode.peers else ""
-    start = show_seconds(episode.start)
-    if episode.end is None:
-        return f"{nodes}from {start} to the end"
-    return f"{nodes}for {show_seconds(episode.length(now))} from {start}"
-
-
-def loss_texts(losses: Mapping[Request, list[QuorumLoss]], now: float) -> Iterator[str]:
-    """Describe the losses of each kind of request, or of both at once if they are the same."""
-    requests: dict[tuple[object, ...], list[Request]] = {}
-    for request, its in losses.items():
-        if its:
-            requests.setdefault(tuple(map(astuple, its)), []).append(request)
-    for names in requests.values():
-        yield _loss_text(listed(names), losses[names[0]], now)
-
-
-def _loss_text(requests: str, losses: list[QuorumLoss], now: float) -> str:
-    """Describe the longest time in which some requests had no quorum, and count the others."""
-    longest = max(losses, key=lambda one: one.length(now))
-    cause = f"without {some(longest.failing)}" if longest.failing else "with too few entries"
-    others = f", and {plural(len(losses) - 1, 'more time')}" if losses[1:] else ""
-    return f"{cause}, {requests} had no quorum {extent_text(longest, now)}{others}"

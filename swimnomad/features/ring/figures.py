@@ -1,0 +1,64 @@
+"""The fields of a result that describe the ring."""
+
+from typing import Annotated
+
+from swimnomad.base.names import Value
+from swimnomad.scenario.results.measures import Figure, Figures, Quantity
+
+
+class RingEpisode(Value, frozen=True):
+    """A time in which a ring entry was unhealthy, or requests had no quorum, on some nodes.
+
+    Attributes:
+        subject: The node of the entry, or `writes` or `reads`.
+        peers: The most nodes that it affected at once.
+        is_lower_bound: Whether it lasted until the end of the run.
+    """
+
+    subject: str
+    start_s: float
+    length_s: float
+    peers: int
+    is_lower_bound: bool
+
+
+class RingFigures(Figures, frozen=True):
+    """The health of the ring. All figures are null if none was simulated.
+
+    Attributes:
+        unhealthy_periods: Every time in which a ring entry was unhealthy, in order of its start.
+        ring_outages: Every time in which writes or reads had no quorum in the ring.
+        ring_outage_is_lower_bound: Whether one of those lasted until the end of the run.
+    """
+
+    unhealthy_entries: Annotated[
+        int | None,
+        Figure("unhealthy entries", Quantity.COUNT, "times that a ring entry turned unhealthy"),
+    ] = None
+    unhealthy_periods: tuple[RingEpisode, ...] = ()
+    ring_write_outage_s: Annotated[
+        float | None,
+        Figure(
+            "ring writes without quorum",
+            Quantity.TOTAL,
+            "the time in which writes had no quorum in some node's copy of the ring",
+            heading="writes down",
+            lower_bound="ring_outage_is_lower_bound",
+        ),
+    ] = None
+    ring_read_outage_s: Annotated[
+        float | None,
+        Figure(
+            "ring reads without quorum",
+            Quantity.TOTAL,
+            "the time in which reads had no quorum in some node's copy of the ring",
+            heading="reads down",
+            lower_bound="ring_outage_is_lower_bound",
+        ),
+    ] = None
+    ring_outages: tuple[RingEpisode, ...] = ()
+    ring_outage_is_lower_bound: bool = False
+
+    @property
+    def kept_quorum(self) -> bool | None:
+        return None if self.ring_write_outage_s is None else not self.ring_outages

@@ -1,0 +1,1 @@
+"""An application's updates: the step `broadcast`, and the checks of their delivery."""

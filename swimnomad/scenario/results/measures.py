@@ -1,0 +1,78 @@
+"""How a number in a result is declared as a figure, so that all tools can show it."""
+
+from enum import Enum
+from functools import cache
+from typing import NamedTuple
+
+from swimnomad.base.names import Value
+from swimnomad.scenario.spec.features import declared
+
+
+class Quantity(Enum):
+    """The kind of value that a figure or measure has."""
+
+    SECONDS = "s"
+    PERIOD = "s, if observed"
+    """Seconds too, but a missing value means that it was not observed, rather than "never"."""
+    TOTAL = "s in a run"
+    COUNT = "in a run"
+    PEAK = "at once"
+    """A whole number too, but one that is not added up over runs."""
+    FRACTION = "of the runs"
+    PEERS = "of the peers"
+    """A fraction too, but of the peers in one run."""
+    RATE = "1/s"
+    BYTES = "B/s"
+    HOURLY = "1/h"
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether a run's value is a whole number without a unit."""
+        return self in (Quantity.COUNT, Quantity.PEAK)
+
+
+class Figure(NamedTuple):
+    """Declares a numeric field of `Result` as a figure: `Annotated[int | None, Figure(…)]`.
+
+    Sweeps, the summary of many runs, reports and the reference show every figure that has a value.
+
+    Attributes:
+        label: Its name, as it appears inside a sentence.
+        quantity: Its unit, which also decides how many runs are summarized.
+        about: Its definition, as a noun phrase without the final period.
+        heading: A shorter name for the tables and charts of a sweep.
+        column: Its name in a sweep's files, if that is not the name of the field.
+        lower_bound: The field `…_is_lower_bound` that applies to it, if there is one.
+        shown_from: The value below which only files have it, because it says nothing of interest.
+    """
+
+    label: str
+    quantity: Quantity
+    about: str
+    heading: str = ""
+    column: str = ""
+    lower_bound: str = ""
+    shown_from: int = 0
+
+    @property
+    def title(self) -> str:
+        """The label with a capital letter."""
+        return self.label[0].upper() + self.label[1:]
+
+
+class Figures(Value, frozen=True):
+    """Base class for the fields that a feature adds to a result, such as its figures.
+
+    Their defaults describe a run that does not use the feature.
+    """
+
+    @property
+    def kept_quorum(self) -> bool | None:
+        """Whether the cluster could serve requests to the end; None if it has no quorum to keep."""
+        return None
+
+
+@cache
+def all_figures() -> tuple[type[Figures], ...]:
+    """Return the classes that have the fields of all features."""
+    return tuple(declared(Figures, "figures"))

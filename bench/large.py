@@ -15,7 +15,8 @@ from pathlib import Path
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
 

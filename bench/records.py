@@ -29,7 +29,8 @@ from rich.table import Table
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.report.recorder import Recorder
 

@@ -18,8 +18,9 @@ import yaml
 
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 STORED = Path(__file__).with_suffix(".json")
 PROGRAM = Path(__file__).resolve().parent.parent / "examples" / "dskit" / "program.yaml"

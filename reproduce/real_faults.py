@@ -15,8 +15,9 @@ from typing import NamedTuple
 
 from reproduce.measurements import write_section
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.programs import with_real_version
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.files.real_programs import with_real_version
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 STORED = Path(__file__).with_suffix(".json")
 CLUSTERS_AT_ONCE = 8

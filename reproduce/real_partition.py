@@ -15,8 +15,9 @@ from reproduce.measurements import write_section
 from reproduce.skip_idle import p_value
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
+from swimnomad.scenario.run import run_file, run_scenario
 
 STORED = Path(__file__).with_suffix(".json")
 SCENARIO = library_folder() / "partition-heal.yaml"

@@ -15,8 +15,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 SIGNIFICANCE = 0.05
 """Probability that any of the tests rejects equal distributions (Bonferroni)."""

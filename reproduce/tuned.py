@@ -9,7 +9,7 @@ import math
 import sys
 from collections.abc import Sequence
 
-from swimnomad.tools.batch.statistics import nearest_rank
+from swimnomad.base.quantiles import nearest_rank
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.tune.advice import Option
 from swimnomad.tools.tune.causes import FalsePositiveCause

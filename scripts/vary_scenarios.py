@@ -13,7 +13,8 @@ from collections import Counter
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.shipped import ShippedScenario, shipped_scenarios
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Grid, Setting
 
 VARIANTS = ("3", "30", "300", "consul", "nomad", "serf")

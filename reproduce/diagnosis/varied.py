@@ -9,7 +9,8 @@ from reproduce.diagnosis.scoring import UNDESCRIBED, Incident
 from swimnomad.products.catalog import product_named
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 PRODUCTS = ("consul", "consul", "nomad", "serf", "alertmanager", "loki", "mimir")
 SIZES = (3, 3, 4, 5, 5, 6, 7, 9, 12, 16)

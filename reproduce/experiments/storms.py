@@ -11,7 +11,8 @@ from reproduce.rows import Measurement
 from reproduce.scale import segments
 from swimnomad.scenario.facts.events import PoolSampled
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, modelled_run
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.model import modelled_run
 from swimnomad.scenario.running.playing import Player
 
 BOOTSTRAP_SIZES = (1000, 1500, 2000)

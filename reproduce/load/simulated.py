@@ -7,8 +7,9 @@ from reproduce.load import cases
 from reproduce.load.cases import WINDOW, Burst, Case, Figures, RingFault, Steady
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.cpu_limit import estimated_cpu
 

@@ -11,7 +11,8 @@ from pathlib import Path
 from xml.etree.ElementTree import tostring
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.axes import Axis, Frame
 from swimnomad.tools.report.line_chart import line_chart
 from swimnomad.tools.report.markup import tag

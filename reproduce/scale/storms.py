@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 FILE = Path(__file__).with_name("storms.json")
 TOLERANCE = 0.15

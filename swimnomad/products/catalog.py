@@ -39,6 +39,9 @@ BY_NAME: Mapping[str, Product] = frozendict(
 )
 """The products by name and by alias."""
 
+BUILT_IN = tuple(product.name for product in PRODUCTS if product.launcher)
+"""The products that can be started."""
+
 LOG_FORMATS: Mapping[str, LogFormat] = frozendict(
     {
         product.name: product.logs

@@ -13,13 +13,12 @@ import msgspec
 from swimnomad.base.names import REDACTED, Value
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
-from swimnomad.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.products.launch import Launcher, LeaderSource, MemberSource, Placeholders, expand
 from swimnomad.products.product import Product
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
 lazy from swimnomad.base.children import scripts_directory  # Most runs have no program.
+lazy from swimnomad.products.catalog import BY_NAME
 
-BUILT_IN = tuple(product.name for product in PRODUCTS if product.launcher)
-"""The products that can be started."""
 SEEDS_MAX = 3
 """Number of nodes in `{seeds}`."""
 ENVIRONMENT = "environment"
@@ -62,7 +61,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     @property
     def definition(self) -> Product | None:
         """The built-in product, or None for a command."""
-        return BY_NAME.get(self.product)
+        # A run without a product does not need to import the others.
+        return SWIMNOMAD if self.product == SWIMNOMAD.name else BY_NAME.get(self.product)
 
     @property
     def launcher(self) -> Launcher | None:
@@ -151,7 +151,7 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         return path
 
 
-OWN_AGENT = Program(product="swimnomad")
+OWN_AGENT = Program(product=SWIMNOMAD.name)
 
 
 def node_values(

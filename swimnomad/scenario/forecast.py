@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import approximate_backends, capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import all_steps
 from swimnomad.scenario.steps.links import LossStep
@@ -66,7 +66,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
     storm = storm_of(scenario)
     updates = sum(step.updates for step in steps)
     updates += round(seconds * nodes * cluster.background_rate)
-    if on == "model":
+    if capabilities(on).is_approximate:
         starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
         each += storm.silenced * MODEL_SILENCE_COST + updates * MODEL_UPDATE_COST
@@ -180,7 +180,7 @@ def speed_hints(scenarios: Sequence[Scenario], seeds: int) -> Iterator[str]:
         return
     converged = [replace(one, cluster=replace(one.cluster, start="converged")) for one in scenarios]
     for changed, on, option, price in (
-        (scenarios, "model", "--on model", "is approximate"),
+        *((scenarios, on, f"--on {on}", "is approximate") for on in approximate_backends()),
         (converged, "sim", "--set cluster.start=converged", "skips the joins"),
     ):
         cost = seeds * sum(run_cost(scenario, on) for scenario in changed)

@@ -77,10 +77,9 @@ class AgentRequests(httpx.BaseTransport):
         """Return the node that a URL names, by its name or its IP address."""
         backend = self._driver.current_run().backend
         if (url.scheme, url.port) == ("http", HTTP_PORT):
-            for hosts in (backend.world.hosts, backend.client_hosts):
-                if url.host in hosts:
-                    return url.host
-            for name, host in (backend.world.hosts | backend.client_hosts).items():
+            if url.host in (hosts := backend.hosts):
+                return url.host
+            for name, host in hosts.items():
                 if url.host in (name.lower(), host.address.host):
                     return name
         raise httpx.ConnectError(f"no simulated node serves {url.scheme}://{url.netloc.decode()}")

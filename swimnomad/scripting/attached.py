@@ -11,14 +11,10 @@ from msgspec.structs import replace
 from swimnomad.base.prose import listed, plural
 from swimnomad.errors import ConfigError
 from swimnomad.products.nomad import NOMAD
-from swimnomad.scenario.files.attaching import (
-    fitted,
-    ignored_keys,
-    renamed,
-    with_fault_targets,
-)
-from swimnomad.scenario.files.programs import without_programs
-from swimnomad.scenario.files.role_names import with_role_names
+from swimnomad.scenario.files.aliases import renamed, with_role_names
+from swimnomad.scenario.files.attaching import fitted, ignored_keys
+from swimnomad.scenario.files.fault_targets import with_fault_targets
+from swimnomad.scenario.files.real_programs import without_programs
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster

@@ -18,13 +18,13 @@ from swimnomad.base.outputs import Output, check_outputs, has_content, write_out
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.features.apps.processes.application import Application
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
-from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.results.result import Result, flat_fields
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import DEFAULT, capabilities
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -50,6 +50,7 @@ from swimnomad.scripting.session import ExpectationFailed, Session
 from swimnomad.tools.report.page import make_page
 from swimnomad.tools.report.record import Ending, RunRecord
 from swimnomad.tools.report.recorder import header_of
+lazy from swimnomad.features.apps.keys import AppKeys
 
 KEYWORDS = (
     "nodes",
@@ -389,8 +390,8 @@ class Cluster(StepMethods[StepResult]):
         return shareable_yaml(*self._commented_scenario())
 
     def _commented_scenario(self) -> tuple[Scenario, str]:
-        cluster = self._script.setup.cluster
-        if UNNAMED_APP in (cluster.app, cluster.app_members):
+        keys = self._script.setup.cluster.of(AppKeys)
+        if UNNAMED_APP in (keys.app, keys.app_members):
             raise UsageError(
                 "to be saved, the app and members must each be a top-level function "
                 "of an imported module"
@@ -402,9 +403,9 @@ class Cluster(StepMethods[StepResult]):
             comment, scenario = f"{comment} --attach TARGET", detached(scenario)
         elif scenario.has_outside:
             comment += " --attach local, after `swimnomad cluster up --on sim`"
-        elif on != "sim":
+        elif on != DEFAULT:
             comment += f" --on {on}"
-        comment += " --allow-commands" if cluster.runs_own_code else ""
+        comment += " --allow-commands" if scenario.cluster.runs_own_code else ""
         comment += "\nThe requests of `http` are missing." if self._driver.has_sent_requests else ""
         return scenario, comment
 
@@ -418,7 +419,11 @@ class Cluster(StepMethods[StepResult]):
 
     def __repr__(self) -> str:
         nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.actions), "step")
-        where = f"seed {self._seed}" if self._driver.on == "sim" else f"on {self._driver.on}"
+        where = (
+            f"seed {self._seed}"
+            if capabilities(self._driver.on).is_exact_simulator
+            else f"on {self._driver.on}"
+        )
         return f"<{type(self).__name__} of {nodes}, {where}: {steps} in {show_seconds(self.now)}>"
 
     def _repr_html_(self) -> str:

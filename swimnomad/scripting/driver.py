@@ -10,10 +10,9 @@ lazy import httpx
 
 from swimnomad.base.node_names import NodeResolver, RaftRoles
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.features.apps.processes.application import Application
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.files.attaching import renamed
-from swimnomad.scenario.files.role_names import role_names, uses_role_names
+from swimnomad.scenario.files.aliases import renamed, role_names, uses_role_names
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.spec.target_fields import targets_in

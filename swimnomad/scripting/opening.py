@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from swimnomad.base.platforms import require_unix
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.scenario.files.role_names import with_role_names
+from swimnomad.scenario.files.aliases import with_role_names
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES, capabilities
 from swimnomad.scenario.spec.python_values import scalar_text
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -18,10 +18,10 @@ from swimnomad.scripting.arguments import given, parse, validate
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.sim_driver import SimDriver
 lazy from swimnomad.clusters.places.place import AttachOptions
-lazy from swimnomad.scenario.backends.sim.app_function import Main
+lazy from swimnomad.features.apps.processes.function import Main
+lazy from swimnomad.features.apps.sim.member_list import Members
 lazy from swimnomad.scripting.real_driver import RealDriver
 lazy from swimnomad.scripting.worker import Start
-lazy from swimnomad.sim.app.member_list import Members
 lazy from swimnomad.tools.served.gossip.options import PortOptions
 
 UNNAMED_APP = "__main__:app"
@@ -70,7 +70,7 @@ def start_cluster(
     """Validate the setup of a new cluster, and return its driver."""
     setup = with_role_names(setup)
     validate(setup, on)
-    if on == "sim":
+    if capabilities(on).is_exact_simulator:
         main = None if isinstance(app, str) else app
         lister = None if isinstance(members, str) else members
         return SimDriver(setup, seed, main, lister)

@@ -5,11 +5,11 @@ from typing import cast
 
 from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.sim.app_cluster import AppCluster
-from swimnomad.scenario.backends.sim.application import RecordedProcess
+from swimnomad.features.apps.processes.application import RecordedProcess
+from swimnomad.features.apps.processes.cluster import AppCluster
+from swimnomad.features.apps.sim.client import ClientProcess
+from swimnomad.features.apps.sim.net.messages import is_loopback
 from swimnomad.scripting.http import advance_until
-from swimnomad.sim.app.client import ClientProcess
-from swimnomad.sim.app.net.messages import is_loopback
 from swimnomad.sim.cluster import SimCluster
 
 LISTEN_SECONDS = 10.0

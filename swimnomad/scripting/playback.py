@@ -9,14 +9,14 @@ from swimnomad.base.node_names import RaftRoles
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.protocol.serf.bounds import ConvergenceBound
-from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.results.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
+from swimnomad.scenario.facts.user_errors import AppError
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, with_context
+from swimnomad.scenario.results.user_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
+from swimnomad.scenario.run import with_context
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import LateChecker
-from swimnomad.scenario.running.playing import wait_for_crashed_tasks
 from swimnomad.scenario.running.reporting import preview
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
@@ -29,6 +29,7 @@ from swimnomad.scripting.events import EventRecord, event_records
 from swimnomad.scripting.script import MOMENT, PLACES
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
+lazy from swimnomad.features.servers.leadership import Leadership
 
 
 class NodeInfo(NamedTuple):
@@ -75,12 +76,12 @@ class Playback:
 
     async def wait_until(self, time: float) -> None:
         """Advance to a time, or until the application fails."""
-        errors, known = self.run.facts.apps.errors, len(self.run.facts.apps.errors)
+        errors, known = self.run.facts.user_errors.all, len(self.run.facts.user_errors.all)
         await self.run.loop.wait_until(time, lambda: len(errors) > known)
 
     async def wait_for_crashed_tasks(self) -> None:
         """Advance until each task that has raised an exception is awaited, or fails the run."""
-        await wait_for_crashed_tasks(self.run)
+        await self.run.wind_down()
 
     async def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Advance until a condition holds; return the failure if it does not in time."""
@@ -144,7 +145,7 @@ class Playback:
         facts, roles = self.run.facts, {}
         for servers in facts.nodes.groups(facts.nodes.running_servers):
             pool = facts.nodes.pool_of(servers[0])
-            region = facts.leadership.regions.get(pool)
+            region = facts.of(Leadership).regions.get(pool)
             if region and (leader := region.claimant) in servers:
                 roles[pool] = RaftRoles(leader, [name for name in servers if name != leader])
         return roles
@@ -160,7 +161,7 @@ class Playback:
 
     def app_errors(self) -> list[tuple[AppError, BaseException | None]]:
         """Return the application's errors, each with its exception if that still exists."""
-        return list(self.run.facts.apps.errors.items())
+        return list(self.run.facts.user_errors.all.items())
 
     def lines(self) -> list[RecordLine]:
         """Return the lines of the run's record so far."""

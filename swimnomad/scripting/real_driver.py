@@ -20,12 +20,15 @@ from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.lifeline import start_child
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.files.attaching import renamed
-from swimnomad.scenario.files.programs import as_configured, requirements_of, with_real_version
+from swimnomad.scenario.files.aliases import renamed
+from swimnomad.scenario.files.programs import requirements_of
+from swimnomad.scenario.files.real_programs import as_configured, with_real_version
+from swimnomad.scenario.launching.agents import real_agents
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, real_agents
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import PastNotKept
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep
@@ -111,7 +114,7 @@ class RealDriver(Driver):
         self._given = start.setup.cluster
         """The cluster as the script has described it."""
         command, resources = module_command(worker.__name__), ExitStack()
-        if start.on == "hosts":
+        if capabilities(start.on).needs_sandbox:
             setup = with_real_version(start.setup)
             hosts = real_agents(as_configured(setup), RunOptions(on=start.on))
             start = replace(start, setup=setup, agents=resources.enter_context(hosts))
@@ -140,7 +143,7 @@ class RealDriver(Driver):
         return cast(T, self._worker.call(method, *args, **kwargs))
 
     def do(self, step: TimedStep, before: Script) -> Action:
-        if self.on == "hosts":
+        if capabilities(self.on).needs_sandbox:
             alone = replace(self.script.setup, steps=(step,))
             if requirements_of(alone) & {"cgroup", "small-disk"}:
                 raise ConfigError(

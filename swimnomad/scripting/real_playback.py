@@ -18,8 +18,9 @@ from swimnomad.clusters.program_node import NoAnswer, ProgramNode
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-from swimnomad.scenario.files.programs import as_configured
-from swimnomad.scenario.run import RunOptions, real_run
+from swimnomad.scenario.files.real_programs import as_configured
+from swimnomad.scenario.launching.agents import real_run
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView

@@ -8,7 +8,7 @@ from typing import Any
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.live.logs.log import LogLine, encoded
-from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView

@@ -13,9 +13,9 @@ from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.errors import ConfigError, SwimnomadError
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.files.attaching import with_aliases
-from swimnomad.scenario.results.app_failures import app_check
+from swimnomad.scenario.files.aliases import with_aliases
 from swimnomad.scenario.results.check_text import check_lines
+from swimnomad.scenario.results.user_failures import app_check
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.target_fields import targets_in

@@ -14,18 +14,20 @@ from functools import partial
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import (
     Any,
+    cast,
 )
 
 from msgspec.structs import replace
 lazy import httpx
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.backends.sim.app_choice import application_of
+from swimnomad.features.apps.checks import with_test_check
+from swimnomad.features.apps.processes.choice import application_of
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import expects_invariants
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, expects_invariants
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import PastNotKept
 from swimnomad.scenario.steps.base.backend import run_to_end
@@ -40,14 +42,15 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.scripting.sim_playback import SimPlayback, member_list
 from swimnomad.tools.report.record import RecordLine
-lazy from swimnomad.scenario.backends.sim.app_function import FunctionApp, Main
+lazy from swimnomad.features.apps.on_sim import AppBackend
+lazy from swimnomad.features.apps.processes.function import FunctionApp, Main
+lazy from swimnomad.features.apps.sim.member_list import Members
 lazy from swimnomad.scenario.backends.sim.backend import SimBackend
 lazy from swimnomad.scenario.running.runner import Run
 lazy from swimnomad.scripting.agent_requests import AgentRequests
 lazy from swimnomad.scripting.home_thread import HomeThread
 lazy from swimnomad.scripting.http import AppTransport, SimulatedClient
 lazy from swimnomad.scripting.outside import Outside
-lazy from swimnomad.sim.app.member_list import Members
 lazy from swimnomad.tools.served.api.api import HTTP_PORT, api_problem
 
 
@@ -65,7 +68,7 @@ class SimDriver(Driver):
         self._outside: Outside | None = None
         self._requests: AgentRequests | None = None
         self._home: HomeThread | None = None
-        if setup.cluster.app:
+        if setup.cluster.runs_function:
             self._home = HomeThread()
             self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
         elif setup.cluster.runs_commands:
@@ -203,8 +206,10 @@ class SimDriver(Driver):
 
     def _replay(self, scenario: Scenario, logs: NodeLogs | None = None) -> SimPlayback:
         """Repeat the script's actions and requests in a new run with the checks of a scenario."""
-        options = RunOptions(has_journal=False, logs=logs, app=self.app)
+        options = RunOptions(has_journal=False, logs=logs)
         self._playback = playback = SimPlayback(scenario, self._seed, options)
+        if self.app is not None:
+            cast("AppBackend", playback.run.backend).app = self.app
         try:
             self.call(lambda its: its.run.open())
             for number, action in enumerate(self.script.actions):

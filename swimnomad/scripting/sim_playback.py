@@ -5,7 +5,8 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.events import AppMessagesCaptured
-from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView

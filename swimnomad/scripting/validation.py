@@ -27,7 +27,7 @@ class ScriptValidator(Validator):
         """Raise `ConfigError` if a step cannot follow those of the script."""
         self._catch_up(script)
         with self._trial() as trial:
-            trial._add_programs(replace(self.scenario, steps=(step,)))
+            trial._prepare_for(replace(self.scenario, steps=(step,)))
             raise_first(trial._next_step(step, f"steps[{self._known}]"))
             raise_first(trial._too_many_steps())
 
@@ -40,7 +40,7 @@ class ScriptValidator(Validator):
     def _catch_up(self, script: Script) -> None:
         self.scenario = replace(self.setup, duration=script.duration)
         for action in script.actions[self._known :]:
-            self._add_programs(replace(self.scenario, steps=(action.step,)))
+            self._prepare_for(replace(self.scenario, steps=(action.step,)))
             list(self._next_step(action.step, f"steps[{self._known}]"))
             self._known += 1
 
@@ -50,6 +50,7 @@ class ScriptValidator(Validator):
         trial = copy(self)
         trial.names, trial.stopped = dict(self.names), set(self.stopped)
         trial.places = self.places.copy()
+        trial._rules = {kind: rules.following(trial) for kind, rules in self._rules.items()}
         # These tables grow with the script, so the copy shares them. Entries are only appended.
         sizes = [(table, len(table)) for table in (self.steps, self.ids, self._begins)]
         try:

@@ -26,8 +26,10 @@ from swimnomad.live.runtime.lifeline import connect_to_parent
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
 from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.launching.agents import real_agents
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, real_agents, with_context
+from swimnomad.scenario.run import with_context
 from swimnomad.scenario.running.reporting import preview, result_so_far
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.attached import fitted_setup

@@ -4,8 +4,7 @@ import random
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from itertools import takewhile
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import Literal, Protocol
 
 import msgspec
 
@@ -16,7 +15,6 @@ from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.events import Lifecycle, Member, MemberFailed, MemberLeft
-from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.protocol.serf.lamport import Ltimes
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
@@ -31,13 +29,6 @@ from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 lazy from swimnomad.sim.converged import converge
-lazy from swimnomad.sim.servers.disk import Disk
-lazy from swimnomad.sim.servers.leaving import leave_raft_and_gossip
-lazy from swimnomad.sim.servers.region import Servers
-lazy from swimnomad.sim.servers.server import SimServer
-
-if TYPE_CHECKING:
-    from swimnomad.sim.servers.settings import RaftSettings
 
 BOOT_SPACING = 0.01
 """Seconds between node boots, so that their timers are not synchronised."""
@@ -51,7 +42,7 @@ class NodeSpec(Value, frozen=True):
 
     `expect` is the Raft `bootstrap_expect` value, or 0 for a server that joins a region with a
     leader. When it boots a Raft server, the cluster fills in the host address, the stored node ID
-    and the Raft protocol version. `raft` replaces the cluster's Raft settings, a client runs no
+    and the Raft protocol version. A server has Nomad's tags whatever its product, a client runs no
     Raft at all, and `advertise` is an IP address to announce in place of the host's. `serf` and
     `keys` configure an application's plain Serf member, which runs in place of a Nomad server.
     """
@@ -64,7 +55,7 @@ class NodeSpec(Value, frozen=True):
     address: str = ""
     node_id: str = ""
     raft_protocol: int = 3
-    raft: RaftSettings | None = None
+    is_server: bool = False
     is_client: bool = False
     advertise: str = ""
     serf: SerfConfig | None = None
@@ -143,24 +134,8 @@ def node_id_of(spec: NodeSpec, rng: random.Random) -> str:
 class SimCluster:
     """A set of named nodes in a `World`, with methods to control and inspect them."""
 
-    def __init__(
-        self,
-        world: World,
-        make_core: CoreFactory = nomad_core,
-        raft: RaftSettings | None = None,
-    ) -> None:
-        """Create an empty cluster.
-
-        Args:
-            world: The world in which the nodes run.
-            make_core: Factory for gossip cores.
-            raft: Raft settings for all servers, or None to run gossip only.
-        """
+    def __init__(self, world: World, make_core: CoreFactory = nomad_core) -> None:
         self.world = world
-        self.servers: Servers | None = None
-        """The Raft servers, or None in a gossip-only cluster."""
-        if raft is not None:
-            self.servers = Servers(world, raft, self._force_leave, self.stop)
         self.specs: dict[str, NodeSpec] = {}
         self.inherited_addresses: dict[str, Address] = {}
         """The freed address of each node that is about to start with one."""
@@ -220,42 +195,23 @@ class SimCluster:
         its time since the common start.
         """
         converge(hosts, randomizes_phases=True)
-        for host in hosts:
-            if server := self.server(host.name):
-                server.randomize_phases()
 
     def _expected(self, size: int) -> int:
-        return size if self.servers is not None else 0
+        """Return `NodeSpec.expect` in a region of this size."""
+        return 0
 
-    def start(self, spec: NodeSpec, join: Sequence[str] = (), copy_of: str = "") -> None:
-        """Boot a new node, which retries joining until a node in `join` responds.
-
-        With `copy_of`, it starts with a copy of that server's disk, including the node ID.
-        """
+    def start(self, spec: NodeSpec, join: Sequence[str] = ()) -> None:
+        """Boot a new node, which retries joining until a node in `join` responds."""
         host = self.world.add_host(spec.name, spec.region)
         if spec.name in self.inherited_addresses:
             host.move(self.inherited_addresses.pop(spec.name))
         self.specs[spec.name] = spec
-        if copy_of and self.servers is not None:
-            self.servers.copy_disk(self.servers.disk(copy_of), spec.name)
-            self._node_ids[spec.name] = self._node_ids[copy_of]
         self._boot(spec.name, tuple(join))
-
-    def is_copy(self, name: str) -> bool:
-        """Return whether a server has the node ID of one that was started before it."""
-        earlier = takewhile(lambda other: other != name, self.specs)
-        return self._node_ids[name] in map(self._node_ids.get, earlier)
-
-    def is_busy(self, name: str) -> bool:
-        """Return whether a node is computing. Only the user's own code takes time for that."""
-        return False
 
     def kill(self, name: str) -> None:
         """Kill a node's process immediately."""
         host = self.host(name)
-        self._remember(name)
-        if self.servers is not None:
-            self.servers.end(name, in_good_order=False)
+        self._before_exit(name, in_good_order=False)
         host.kill()
         self._forget_core(name)
 
@@ -266,23 +222,17 @@ class SimCluster:
         self.host(name).resume()
 
     def leave(self, name: str, done: Callable[[], None]) -> None:
-        """Make a node leave the gossip pool and Raft; it keeps running until `stop`.
+        """Make a node leave the gossip pool; it keeps running until `stop`.
 
         `done` is called once the process may exit, unless it has already died. The callback must
         only schedule actions.
         """
         self.world.wake()
-        command = partial(self.command, name)
-        if server := self.server(name):
-            leave_raft_and_gossip(server, command, done)
-        else:
-            command(Leave, lambda _: done())
+        self.command(name, Leave, lambda _: done())
 
     def stop(self, name: str) -> None:
         """Shut a node down gracefully, as an agent does after leaving."""
-        self._remember(name)
-        if self.servers is not None:
-            self.servers.end(name, in_good_order=True)
+        self._before_exit(name, in_good_order=True)
         self.host(name).stop()
         self._forget_core(name)
 
@@ -293,7 +243,7 @@ class SimCluster:
 
         Args:
             name: Node name.
-            same_data: Keep the Raft log and the Serf snapshot, from which the node rejoins the
+            same_data: Keep the node's data, such as the Serf snapshot from which it rejoins the
                 members it knew.
             new_address: Restart at a different address.
             join: Names of the nodes to join.
@@ -307,8 +257,6 @@ class SimCluster:
         if not same_data:
             self._snapshots.pop(name, None)
             self._node_ids.pop(name, None)
-            if self.servers is not None:
-                self.servers.disk(name).wipe()
         self._boot(name, tuple(join))
 
     def look_ahead(self, name: str, seeds: Sequence[str]) -> None:
@@ -370,38 +318,20 @@ class SimCluster:
         """Return a node's core, or None if the node is not running."""
         return self._cores.get(name)
 
-    def server(self, name: str) -> SimServer | None:
-        """Return a node's Raft server, or None if it is down or runs gossip only."""
-        return None if self.servers is None else self.servers.get(name)
-
-    def disk(self, name: str) -> Disk:
-        """Return the disk that holds a node's Raft log, for fault injection.
-
-        Raises:
-            UsageError: If the node is unknown or the cluster runs gossip only.
-        """
-        self.host(name)
-        if self.servers is None:
-            raise UsageError("nodes in a gossip-only cluster have no disks")
-        return self.servers.disk(name)
-
     def members(self, name: str) -> Mapping[str, Member]:
         """Return a node's member list, which is empty if the node is not running."""
         core = self._cores.get(name)
         return core.serf.members if core else {}
 
     def _boot(self, name: str, join: tuple[str, ...]) -> None:
-        spec, host = self.specs[name], self.host(name)
-        servers = None if spec.is_client else self.servers
-        stored = None
-        if servers is not None:
-            kept, raft = self._node_ids.get(name, ""), spec.raft or servers.settings
-            if raft.migrates_ids and raft.protocol == 3:
-                kept = servers.migrate(name, spec.region, kept)
-            stored, protocol = servers.disk(name).load(), raft.protocol
-            spec = msgspec.structs.replace(
-                spec, address=host.address.host, node_id=kept, raft_protocol=protocol
-            )
+        host = self.host(name)
+        self._start_process(host, self.specs[name])
+        self.world.note_boot(host)
+        if join:
+            self._join_first(name, host.boots, join)
+
+    def _start_process(self, host: Host, spec: NodeSpec) -> None:
+        name = host.name
         rng = self.world.rng_for(name)
         if self.world.is_served:
             # Real tools expect a UUID and the node's own `rpc_addr`. In other runs, existing
@@ -409,7 +339,7 @@ class SimCluster:
             node_id = self._node_ids.get(name) or str(uuid.UUID(int=rng.getrandbits(NODE_ID_BITS)))
             spec = msgspec.structs.replace(spec, address=host.address.host, node_id=node_id)
         core = self._make_core(spec, rng)
-        if servers is not None or self.world.is_served:
+        if self.world.is_served:
             self._node_ids[name] = core.serf.local_member.tags.get("id", "")
         self._cores[name] = core
         advertise = Address(spec.advertise, host.address.port) if spec.advertise else None
@@ -420,11 +350,6 @@ class SimCluster:
                 snapshot.nodes, snapshot.ltimes = {}, Ltimes(snapshot.ltimes.member)
             host.give(snapshot.rejoin())
         self._left.discard(name)
-        if servers is not None and stored is not None:
-            servers.boot(host, spec.region, spec.expect, stored, spec.raft or servers.settings)
-        self.world.note_boot(host)
-        if join:
-            self._join_first(name, host.boots, join)
 
     def _join_first(self, name: str, boot: int, join: tuple[str, ...]) -> None:
         host, schedule = self.host(name), self.world.schedule
@@ -442,12 +367,7 @@ class SimCluster:
 
         self.command(name, partial(self.make_join, name, targets), retry)
 
-    def _force_leave(self, by: str, member: str) -> None:
-        self.command(by, lambda operation: ForceLeave(operation, member, False), lambda _: None)
-
     def _on_event(self, now: float, node: str, event: Event) -> None:
-        if self.servers is not None:
-            self.servers.on_gossip(node, event)
         if node in self._snapshots and isinstance(event, _DEPARTURES):
             self._snapshots[node].remove(event.member.name)
         if self._waiting and (operation := getattr(event, "operation", None)) in self._waiting:
@@ -462,8 +382,8 @@ class SimCluster:
         for observer in self.world.exit_observers:
             observer(name)
 
-    def _remember(self, name: str) -> None:
-        """Update the node's Serf snapshot."""
+    def _before_exit(self, name: str, *, in_good_order: bool) -> None:
+        """Update the Serf snapshot of a node that is about to stop."""
         serf = self._cores[name].serf
         snapshot = self._snapshots.setdefault(name, PoolSnapshot())
         snapshot.update(serf.members.values(), serf.ltimes)

@@ -5,7 +5,7 @@ timers; see `rest.py`. The schedule is then nearly empty, so time passes at no c
 when that unrest is due, or as soon as anything happens to any host. Each core then catches up on
 its timers, in their original phase.
 
-Raft servers take longer to settle, so they join a jump later; see `servers/idle.py`.
+Raft servers take longer to settle, so they join a jump later; see `LateSleepers`.
 
 The end of a jump need not be known in advance. A run therefore does not depend on its checks, or
 on how a caller divides its waits.
@@ -18,6 +18,7 @@ import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import chain
+from typing import Any, Protocol
 
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
@@ -31,7 +32,6 @@ from swimnomad.sim.rest import Calm, Part
 from swimnomad.sim.schedule import Jump
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
-lazy from swimnomad.sim.servers.idle import IdleServers
 
 NODES_PER_CHECK = 100
 """Comparing views takes quadratic time, so it needs one quiet check for this many nodes."""
@@ -53,6 +53,26 @@ BUSY = "the cluster was never quiet for long enough"
 UNSETTLED = "the nodes' member lists or keys did not agree"
 
 
+class LateSleepers(Protocol):
+    """Processes that can be frozen only some time after gossip, such as Raft servers."""
+
+    frozen: list[Any]
+    """What is frozen now."""
+
+    def observe(self) -> None:
+        """Note any change since the last call."""
+
+    def idle_until(self) -> float:
+        """Return the time until which nothing changes."""
+
+    def freeze(self) -> None: ...
+
+    def thaw(self) -> None: ...
+
+    def disturbance_rate(self, risk: LossRisk) -> float:
+        """Return how often per second packet loss would disturb them."""
+
+
 class IdleSkipper:
     """Watches a world whose links are set up, and skips its idle time from now on.
 
@@ -70,7 +90,7 @@ class IdleSkipper:
         world: World,
         gossip: GossipPart,
         tcp: TcpPackets | None = None,
-        servers: IdleServers | None = None,
+        servers: LateSleepers | None = None,
         planned: float = 0.0,
         loads: Sequence[IdleLoad] = (),
     ) -> None:

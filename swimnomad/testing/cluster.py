@@ -26,6 +26,7 @@ from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig,
 from swimnomad.nomad.state.limits import policy_problem
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.testing.base import ClusterBase, is_ready
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.testing.simulated import InProcessSimulation, simulated_cluster
 
 NODES_MAX = 250
@@ -240,7 +241,7 @@ async def local_cluster(
     """
     if on not in ("live", "sim"):
         raise UsageError(f"on must be 'live' or 'sim', got {on!r}")
-    limit = NODES_MAX if on == "live" else SIMULATED_NODES_MAX
+    limit = SIMULATED_NODES_MAX if capabilities(on).is_simulated else NODES_MAX
     if not 1 <= count <= limit:
         raise UsageError(f"count must be between 1 and {limit}, got {count}")
     if not 0 <= clients <= limit - count:
@@ -250,7 +251,7 @@ async def local_cluster(
     if raft_protocol not in (2, 3):
         raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})
-    if on == "sim":
+    if capabilities(on).is_simulated:
         if config or fake_jobs:
             raise UsageError('config and fake_jobs require on="live"')
         _check_voters(count if elects else 0)

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from swimnomad import Simulation
-from swimnomad.sim.app.program.template import close_templates
+from swimnomad.features.apps.sim.program.template import close_templates
 from tests.cli.cli_support import CommandLine
 
 

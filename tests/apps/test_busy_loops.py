@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 import pytest
 
 from swimnomad import ExpectationFailed, Simulation
-from swimnomad.sim.app import scheduler
-from swimnomad.sim.app.hooks import socket_calls
+from swimnomad.features.apps.sim import scheduler
+from swimnomad.features.apps.sim.hooks import socket_calls
 from tests.apps.support import program, value_of
 
 CALLS = {

@@ -26,8 +26,8 @@ import trio
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation
 from swimnomad.errors import UsageError
-from swimnomad.sim.app.confinement import UNCONFINED_VARIABLE
-from swimnomad.sim.app.scheduler import Gate
+from swimnomad.features.apps.sim.confinement import UNCONFINED_VARIABLE
+from swimnomad.features.apps.sim.scheduler import Gate
 from tests.apps.support import value_of
 
 START = datetime(2025, 1, 1, tzinfo=UTC).timestamp()

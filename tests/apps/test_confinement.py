@@ -13,8 +13,8 @@ import pytest
 
 from swimnomad import Simulation
 from swimnomad.errors import UsageError
-from swimnomad.sim.app import confinement
-from swimnomad.sim.app.confinement import UNCONFINED_VARIABLE
+from swimnomad.features.apps.sim import confinement
+from swimnomad.features.apps.sim.confinement import UNCONFINED_VARIABLE
 from tests.apps.support import value_of
 
 pytestmark = [
@@ -72,7 +72,7 @@ def test_function_is_refused_without_confinement_unless_that_is_allowed(monkeypa
 
 def test_program_is_refused_without_confinement_unless_that_is_allowed(monkeypatch):
     Path("sitecustomize.py").write_text(
-        "from swimnomad.sim.app import confinement\nconfinement._SOCKET_CALLS.clear()"
+        "from swimnomad.features.apps.sim import confinement\nconfinement._SOCKET_CALLS.clear()"
     )
     Path("node.py").write_text("import time\ntime.sleep(99)")
     path = os.pathsep.join([str(Path.cwd()), *sys.path])

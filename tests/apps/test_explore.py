@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.features.apps.isolation import CAN_ISOLATE
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import expects_invariants
-from swimnomad.scenario.running.isolation import CAN_ISOLATE
+from swimnomad.scenario.launching.sim import expects_invariants
 from swimnomad.tools.explore.search import schedule_of
 from tests.apps.hash_seeds import ROOT
 from tests.apps.support import scenario_file

@@ -58,5 +58,5 @@ def test_forgotten_connection_is_closed_at_the_same_time_in_every_run(monkeypatc
             sim.run(until=lambda: times)
         return times[0]
 
-    monkeypatch.setattr("swimnomad.sim.app.function.process.TURNS_PER_COLLECTION", 300)
+    monkeypatch.setattr("swimnomad.features.apps.sim.function.process.TURNS_PER_COLLECTION", 300)
     assert closing_time(0) == closing_time(200)

@@ -14,7 +14,8 @@ from swimnomad import Simulation
 from swimnomad.scenario.backends.sim import socket_messages
 from swimnomad.scenario.backends.sim.socket_messages import describe_content
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import MessageLine, OmittedLine

@@ -18,7 +18,7 @@ import pytest
 
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation
-from swimnomad.sim.app import scheduler, watchdog
+from swimnomad.features.apps.sim import scheduler, watchdog
 from tests.apps.support import value_of
 from tests.cli.cli_support import CommandLine
 

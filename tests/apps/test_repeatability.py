@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.features.apps.sim.turns import Log
 from swimnomad.scenario.running.repeatability import KEPT_BYTES, Trace
-from swimnomad.sim.app.turns import Log
 from tests.apps.support import program, scenario_file
 
 pytestmark = [pytest.mark.live, pytest.mark.usefixtures("workspace")]

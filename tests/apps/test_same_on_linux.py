@@ -9,7 +9,8 @@ import pytest
 
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_file, run_scenario
 from tests.apps.support import HOSTS
 
 PROGRAMS = Path(__file__).parent / "programs"

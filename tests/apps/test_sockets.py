@@ -11,7 +11,7 @@ from contextlib import suppress
 import anyio
 import pytest
 
-from swimnomad.sim.app.net.messages import WINDOW_BYTES
+from swimnomad.features.apps.sim.net.messages import WINDOW_BYTES
 from tests.apps.support import pair, value_of
 
 

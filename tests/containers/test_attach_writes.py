@@ -4,8 +4,8 @@ import httpx
 import pytest
 import trio
 
-from swimnomad.scenario.backends.agents.token_calls import ask_for_keys
-from swimnomad.scenario.facts.history import AccessOutcome, TokenRequest
+from swimnomad.features.servers.history import AccessOutcome, TokenRequest
+from swimnomad.features.servers.token_calls import ask_for_keys
 from tests.containers.containers_support import ROOT, docker
 from tests.containers.projects import project_up
 

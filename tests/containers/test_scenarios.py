@@ -16,7 +16,8 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.backends.compose import project
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import LifeLine, MessageLine, SeesLine, SuspicionLine
 from tests.containers.containers_support import ROOT, docker, wait_for

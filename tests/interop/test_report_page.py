@@ -7,7 +7,8 @@ import pytest
 import trio
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.reader import read_record

@@ -6,10 +6,10 @@ import pytest
 
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema
 from swimnomad.journal.writer import Journal
-from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
 
 SETTINGS = RaftSettings(

@@ -17,8 +17,8 @@ from contextlib import asynccontextmanager, contextmanager
 import httpx
 import trio
 
-from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers, take_census
-from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.features.servers.history import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.features.servers.linearizability import HistoryStatus, judge_registers, take_census
 from tests.live.server_processes import AgentProcess, Region, until
 
 CLIENTS = 4

@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from swimnomad.sim.app.confinement import UNCONFINED_VARIABLE
+from swimnomad.features.apps.sim.confinement import UNCONFINED_VARIABLE
 from swimnomad.testing import running_cluster
 
 TESTS = Path(__file__).resolve().parent.parent

@@ -11,7 +11,8 @@ from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_file, run_scenario
 
 INPUTS = Path(__file__).parent / "inputs"
 METALLB = json.loads((INPUTS / "metallb-settings" / "config.json").read_text())

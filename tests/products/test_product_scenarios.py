@@ -14,7 +14,8 @@ from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.scenario.files.loader import check_scenario, load_scenario, load_text
 from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.scenario import Scenario

@@ -10,7 +10,8 @@ from swimnomad.base.names import Address
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.model.loops.network import packet_arrival
 from swimnomad.sim.model.network import ModelLink
 from swimnomad.sim.network import Link, Network

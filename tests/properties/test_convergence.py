@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 
 from swimnomad.protocol.serf.events import Status
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World

@@ -18,7 +18,8 @@ import yaml
 
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.cpu_budget import OverBudget, cpu_budget
 from tests.properties.schema_scenarios import random_draft
 from tests.properties.verdict_properties import (

@@ -15,9 +15,10 @@ import pytest
 from swimnomad import Cluster, Simulation
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.results.result import Result, result_of
+from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scripting.arguments import StepSpec
 from swimnomad.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine
@@ -62,7 +63,7 @@ def check_commands(swimnomad, document):
         check_commands(swimnomad, document | {"network": healthy})
         return
     result = run_file("case.yaml", allow_commands=True)
-    assert outcome.json() | UNTIMED == json.loads(msgspec.json.encode(result)) | UNTIMED
+    assert outcome.json() | UNTIMED == json.loads(result.to_json()) | UNTIMED
     check_plain_data(result)
     check_summary(result)
     check_outage_reasons(result)
@@ -76,7 +77,7 @@ def check_plain_data(result):
     fields = msgspec.structs.asdict(result)
     assert type(fields["journal_sha256"]) is str
     assert Result(**fields) == pickle.loads(pickle.dumps(result)) == result
-    assert msgspec.convert(json.loads(msgspec.json.encode(fields)), Result) == result
+    assert result_of(json.loads(result.to_json())) == result
 
 
 def check_summary(result):

@@ -13,7 +13,8 @@ from typing import NamedTuple
 from swimnomad.errors import OperationError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import RECURRENCES, load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import all_steps
 from tests.cpu_budget import cpu_budget

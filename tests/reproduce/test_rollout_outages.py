@@ -7,7 +7,8 @@ import pytest
 
 from reproduce.kubernetes.rollouts import longest_outage
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 
 def simulated(cluster, rollout):

@@ -11,7 +11,8 @@ from swimnomad import Simulation
 from swimnomad.errors import UsageError
 from swimnomad.protocol.gossip_keys import checked_key
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scripting.events import event_records
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder

@@ -1,5 +1,6 @@
 """Emits hand-written events, for tests of the facts without a cluster."""
 
+from swimnomad.features.servers.leadership import LeadershipClaimed
 from swimnomad.protocol.cluster_events import SuspicionResolved, ViewChanged
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.facts.dict_tables import CorrectPairs
@@ -11,7 +12,6 @@ from swimnomad.scenario.facts.faults import (
     ProbeTiming,
     RestartFinished,
 )
-from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.facts.lists import ConvergenceTracked, ListsDescribed
 from swimnomad.scenario.facts.nodes import ClusterDeclared
 from swimnomad.scenario.facts.pair_watch import PairWatch

@@ -11,7 +11,8 @@ from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.backends.attach.describe import timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 

@@ -3,7 +3,8 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 CHECKS = {
     "converged": "converged: ",

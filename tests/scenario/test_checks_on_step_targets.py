@@ -7,7 +7,8 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 
 def checks(text: str, seed: int = 1) -> list[CheckResult]:

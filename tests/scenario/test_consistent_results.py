@@ -7,9 +7,10 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.executed import _product
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.sweep.grid import Grid, parse_setting
 

@@ -5,7 +5,8 @@ import pytest
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.simulation import Trial, run_trial
 
 DRILL = find_scenario("drill").read_text().replace("cluster: {start: converged}\n", "")

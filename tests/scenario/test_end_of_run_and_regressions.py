@@ -8,8 +8,9 @@ import pytest
 from swimnomad import Simulation
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.results.result import result_of
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scripting.session import ExpectationFailed
 
 ENDS_AT_RESTART = """
@@ -58,7 +59,7 @@ def test_run_ends_once_both_sides_of_a_partition_have_marked_each_other_failed()
 def test_flaps_under_permanent_loss_survive_json():
     result = run("cluster: {nodes: 4}\nnetwork: {loss: 60%}\nduration: 60s")
     assert {one.fault for one in result.flap_episodes} == {"network-loss"}
-    assert msgspec.json.decode(msgspec.json.encode(result), type=Result) == result
+    assert result_of(msgspec.json.decode(result.to_json())) == result
 
 
 def test_saved_simulation_continues_after_a_caught_failure(tmp_path):

@@ -7,7 +7,8 @@ import pytest
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps.base.check_context import grouped
 
 

@@ -8,8 +8,9 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 QUESTIONS = Path(__file__).with_name("questions")
 

@@ -3,7 +3,8 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 
 @pytest.mark.parametrize(("product", "low", "high"), [("nomad", 1, 4), ("consul", 0, 0.1)])

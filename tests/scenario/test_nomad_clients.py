@@ -7,7 +7,8 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.runs_summary import summarize_runs
 
 QUICK = "min_heartbeat_ttl: 2s, heartbeat_grace: 2s, failover_heartbeat_ttl: 15s"

@@ -12,7 +12,10 @@ from msgspec.structs import replace
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import RunStarted
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, modelled_run, run_scenario, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.model import modelled_run
+from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
 from swimnomad.tools.report.recorder import Recorder
 from tests.scenario.verdicts.scenarios import NODES, TIMES, scenarios

@@ -6,7 +6,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import LifeChanged, StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 FOUR = "cluster: {nodes: 4, start: converged}\n"
 ZONES = "cluster: {zones: {a: 2, b: 2, c: 2}, start: converged}\n"

@@ -3,7 +3,8 @@
 import re
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 GOSSIP = "{nodes: 7, profile: lan, start: converged}"
 RAFT = "{nodes: 3, profile: lan, raft: true, start: ready}"

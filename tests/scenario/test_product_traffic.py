@@ -3,7 +3,8 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.tools.batch.compare import compare
 

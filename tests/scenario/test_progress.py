@@ -1,7 +1,8 @@
 """Progress reports of a run, in virtual time."""
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 TEXT = """
 cluster: {nodes: 3, profile: local}

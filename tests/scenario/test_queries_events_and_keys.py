@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 ROTATION = """
 cluster: {nodes: 3, profile: lan, encrypt: true}

@@ -9,9 +9,10 @@ from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.products.launch import NodeSetup
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.programs import as_configured, launch_changes
+from swimnomad.scenario.files.real_programs import as_configured, launch_changes
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 OTHER_KEY = "AAAAAAAAAAAAAAAAAAAAAA=="

@@ -3,10 +3,11 @@
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.features.servers.facts import ELECTION
 from swimnomad.protocol.cluster_events import StepDone
-from swimnomad.scenario.facts.raft import ELECTION
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 
 CONSUL = "nodes: 3, servers: 3, product: consul"
 NOMAD = "nodes: 3, servers: 3, product: nomad"

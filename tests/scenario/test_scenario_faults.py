@@ -9,8 +9,9 @@ import pytest
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.world import World

@@ -10,8 +10,10 @@ from swimnomad.live.cluster.stored import StoredCluster
 from swimnomad.scenario.facts.nodes import LabelChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario, simulated_run
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep

@@ -5,15 +5,22 @@ from types import SimpleNamespace
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.features.servers.access import leading
+from swimnomad.features.servers.history import (
+    AccessKind,
+    AccessOutcome,
+    KeyAccess,
+    OperationStarted,
+)
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, OperationStarted
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.steps.base.backend import run_to_end
-from swimnomad.scenario.steps.base.step_context import leading
 from swimnomad.scenario.steps.links import PartitionStep
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"

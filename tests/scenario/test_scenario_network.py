@@ -11,7 +11,8 @@ from swimnomad.base.faults import Bandwidth, Burst, Latency
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.units import parse_bytes, parse_signed, write_bytes, write_signed
 from swimnomad.scenario.spec.wiring import Way, bursts, default_link, links_of
 from swimnomad.scenario.steps.links import LossStep

@@ -11,9 +11,10 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.live.cluster import spec as cluster_spec
 from swimnomad.live.hosts import network
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.terminal import print_report, report_lines
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.sim.world import World
 

@@ -12,8 +12,9 @@ from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.facts.events import NetworkStalled
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.record import StepLine
 from swimnomad.tools.report.recorder import LineMaker
 

@@ -8,8 +8,9 @@ from swimnomad import checks
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.skipping import skipping_hint
-from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.sim import idle
 
 CONSUL = "cluster: {nodes: 5, product: consul, start: converged}\n"

@@ -3,6 +3,14 @@
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.features.servers.steps import (
+    AwaitRaftStep,
+    DiskStep,
+    RecoverStep,
+    RemovePeerStep,
+    TransferLeadershipStep,
+    WriteStep,
+)
 from swimnomad.features.updates.steps import BroadcastStep
 from swimnomad.protocol.wire.describe import describe
 from swimnomad.protocol.wire.messages import (
@@ -36,7 +44,7 @@ from swimnomad.scenario.steps.links import (
     StallStep,
 )
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
-from swimnomad.scenario.steps.machines import DiskStep, SkewStep, StarveStep
+from swimnomad.scenario.steps.machines import SkewStep, StarveStep
 from swimnomad.scenario.steps.nodes import (
     ChurnStep,
     ConflictStep,
@@ -56,15 +64,8 @@ from swimnomad.scenario.steps.requests import (
     KeyRotateStep,
     QueryStep,
     TagsStep,
-    WriteStep,
 )
 from swimnomad.scenario.steps.rollout import RolloutStep
-from swimnomad.scenario.steps.servers import (
-    AwaitRaftStep,
-    RecoverStep,
-    RemovePeerStep,
-    TransferLeadershipStep,
-)
 
 A = ("a",)
 STEP_TEXTS = {

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from swimnomad.cli.simulate.run_summary import summary_lines
+from swimnomad.features.servers.leadership import Leadership
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
@@ -101,7 +102,7 @@ def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
     feed.claim(3.5, "b")
     feed.claim(4.0, "b", is_leader=False)
     feed.lives(5.0, "a", "running")
-    region = feed.facts.leadership.regions["eu"]
+    region = feed.facts.of(Leadership).regions["eu"]
     assert (region.leaders, region.gaps, region.leaderless_since) == (["a", "b"], [1.5], 4.0)
 
 

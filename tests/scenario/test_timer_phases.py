@@ -7,6 +7,7 @@ from collections import defaultdict
 
 import pytest
 
+from swimnomad.features.servers.sim.process_loop import time_to_renewal
 from swimnomad.journal.replay import replay
 from swimnomad.nomad.client.node import NodeCall
 from swimnomad.nomad.duties.node import LEADERS_TIMERS
@@ -15,8 +16,9 @@ from swimnomad.protocol.raft.timers import ElectionTimeout, SnapshotTick
 from swimnomad.protocol.serf.timers import QueueCheckTick, ReapTick, ReconnectTick
 from swimnomad.protocol.swim.timers import GossipTick, ProbeTick, PushPullTick
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
-from swimnomad.sim.servers.process_loop import time_to_renewal
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.run import run_scenario
 
 PARTITION = """
 cluster: {nodes: 12, start: converged, product: consul}

@@ -13,7 +13,7 @@ import trio
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.sim.app import scheduler
+from swimnomad.features.apps.sim import scheduler
 
 log = logging.getLogger("shop")
 

@@ -6,7 +6,8 @@ import pytest
 from swimnomad import Cluster, checks
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.testing import running_cluster
 from tests.scripting.test_cluster import LIVE
 

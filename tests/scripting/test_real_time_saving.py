@@ -4,7 +4,8 @@ import pytest
 
 from swimnomad import Cluster, checks
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scripting.script import Script
 

@@ -13,7 +13,8 @@ from swimnomad import Cluster, ExpectationFailed, Simulation, checks, steps
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scripting.arguments import parse, python_name
 from swimnomad.scripting.events import event_records

@@ -4,14 +4,15 @@ from collections.abc import Callable
 from typing import Any
 
 from swimnomad.errors import OperationError
+from swimnomad.features.servers.sim.cluster import RaftCluster
+from swimnomad.features.servers.sim.server import SimServer
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.state.commands import Command, UpsertPolicies, Written
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.sim.cluster import CoreFactory, SimCluster, nomad_core
-from swimnomad.sim.servers.server import SimServer
-from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.cluster import CoreFactory, nomad_core
 from swimnomad.sim.world import World
 
 LEADER_SECONDS = 20.0
@@ -43,7 +44,7 @@ class Region:
         make_core: CoreFactory = nomad_core,
     ) -> None:
         self.world = World(seed, journal)
-        self.cluster = SimCluster(self.world, make_core, raft=settings or RaftSettings())
+        self.cluster = RaftCluster(self.world, settings or RaftSettings(), make_core)
         servers = self.cluster.servers
         assert servers is not None
         self.violations: list[tuple[str, str, str, str]] = []

@@ -3,12 +3,12 @@
 import msgspec
 import pytest
 
+from swimnomad.features.servers.sim.recovery import recovery_problem
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.protocol.raft.eligibility import NOT_ADMITTED, GuardedEligibility
 from swimnomad.protocol.raft.events import VoteFailed
-from swimnomad.sim.servers.recovery import recovery_problem
-from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region, refusal, write_of
 from tests.tools.explore import undone_fixes
 

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.sim.disk import SYNC_TIME, Disk
 from swimnomad.protocol.raft.effects import (
     Change,
     PersistCompaction,
@@ -14,7 +15,6 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration
-from swimnomad.sim.servers.disk import SYNC_TIME, Disk
 from tests.sim.server_regions import Region, refusal
 
 

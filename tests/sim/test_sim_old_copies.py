@@ -3,10 +3,10 @@
 import pytest
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.features.servers.sim.server import SimServer
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.protocol.raft.events import CaughtUp, EntriesLost
 from swimnomad.sim.cluster import NodeSpec
-from swimnomad.sim.servers.server import SimServer
 from tests.sim.server_regions import Region, write_of
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.sim.cluster import NodeSpec
-from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
 
 BY_ID = RaftSettings(protocol=3)
@@ -58,7 +58,8 @@ def test_clone_cannot_vote_as_the_original(size: int) -> None:
     region = Region(size, settings=BY_ID)
     leader = region.leader()
     region.written("before-it")
-    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of=leader.name)
+    region.cluster.copy_disk(leader.name, "copy")
+    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names)
     region.run(30.0)
     copy = region.server("copy")
     assert not copy.status.owns_id
@@ -74,7 +75,8 @@ def test_clone_replaces_permanently_lost_original() -> None:
     region = Region(3, settings=BY_ID)
     region.leader()
     original = region.followers()[0].name
-    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of=original)
+    region.cluster.copy_disk(original, "copy")
+    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names)
     region.written("after-the-copy")
     region.run(10.0)
     region.cluster.kill(original)
@@ -90,7 +92,8 @@ def test_two_single_servers_with_same_node_id_resolve_to_one_leader() -> None:
     region = Region(1, settings=BY_ID)
     region.leader()
     region.cluster.kill("node-1")
-    region.cluster.start(NodeSpec("copy", profile="local"), copy_of="node-1")
+    region.cluster.copy_disk("node-1", "copy")
+    region.cluster.start(NodeSpec("copy", profile="local"))
     region.run_until(lambda: region.server("copy").leads)
     region.restart("node-1")
     region.run(15.0)
@@ -102,7 +105,8 @@ def test_clone_of_single_server_does_not_replace_it() -> None:
     """If the clone took over during a short outage or after a restart, writes would be lost."""
     region = Region(1, settings=BY_ID)
     region.leader()
-    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of="node-1")
+    region.cluster.copy_disk("node-1", "copy")
+    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names)
     region.written("after-the-copy")
     region.run(5.0)
     region.cluster.kill("node-1")
@@ -125,7 +129,8 @@ def test_cloned_disk_evicts_no_peer() -> None:
     leader = region.leader()
     region.written("before-it")
     original = region.followers()[0].name
-    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names, copy_of=original)
+    region.cluster.copy_disk(original, "copy")
+    region.cluster.start(NodeSpec("copy", profile="local"), join=region.names)
     region.run_until(lambda: members(region, leader.name) == 4)
     region.run(70.0)  # includes a reconciliation
     assert region.leader() is leader

@@ -7,6 +7,9 @@ import pytest
 
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import Address
+from swimnomad.features.servers.sim.process_loop import ProcessLoop
+from swimnomad.features.servers.sim.sessions import KEEPALIVE_INTERVAL, Sessions
+from swimnomad.features.servers.sim.transport import Failed, RequestPort, Visitor
 from swimnomad.nomad.api.status import StatusPeers
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.lanes import IO_TIMEOUT
@@ -19,9 +22,6 @@ from swimnomad.protocol.raft.messages import (
 )
 from swimnomad.sim.host import Host
 from swimnomad.sim.network import Link
-from swimnomad.sim.servers.process_loop import ProcessLoop
-from swimnomad.sim.servers.sessions import KEEPALIVE_INTERVAL, Sessions
-from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Toy
 

@@ -2,7 +2,7 @@
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
-from swimnomad.sim.servers.server import SimServer
+from swimnomad.features.servers.sim.server import SimServer
 from tests.sim.server_regions import Region, refusal
 
 

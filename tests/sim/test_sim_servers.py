@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.errors import UsageError
+from swimnomad.features.servers.sim.cluster import RaftCluster, server_on
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig
@@ -17,7 +18,6 @@ from swimnomad.nomad.timings import SWEEP_INTERVAL
 from swimnomad.protocol.raft.events import BecameLeader
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.sim.cluster import NodeSpec, SimCluster
-from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 from tests.sim.server_regions import Region, refusal
 from tests.sim.test_sim_cluster import journal_hash as gossip_journal_hash
@@ -36,7 +36,7 @@ def test_servers_bootstrap_through_gossip_and_elect_leader() -> None:
 
 
 def test_converged_servers_elect_leader() -> None:
-    cluster = SimCluster(World(3), raft=RaftSettings())
+    cluster = RaftCluster(World(3), RaftSettings())
     names = cluster.build_converged({"eu": 3, "us": 1}, "local")
     cluster.world.run_for(10)
     servers = [cluster.server(name) for name in names]
@@ -61,9 +61,7 @@ def test_server_tags_match_live_server() -> None:
 def test_gossip_only_cluster_has_no_raft_servers() -> None:
     cluster = SimCluster(World(1))
     cluster.build({"global": 2}, "local")
-    assert cluster.server("node-1") is None
-    with pytest.raises(UsageError, match="gossip-only"):
-        cluster.disk("node-1")
+    assert server_on(cluster, "node-1") is None
 
 
 def test_write_is_applied_everywhere() -> None:

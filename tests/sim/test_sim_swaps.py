@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
@@ -11,7 +12,6 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.server_core.view import voter_problem
 from swimnomad.nomad.state.commands import Written
 from swimnomad.sim.cluster import node_id_of, server_settings
-from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
 
 # The settings of docker-compose.yml.

@@ -6,7 +6,6 @@ export const FAULTS = new Map([
   ["conflict", { label: "name conflict", look: "host" }],
   ["starve", { label: "starved", look: "host" }],
   ["skew", { label: "clock skew", look: "host" }],
-  ["disk", { label: "disk fault", look: "host" }],
   ["partition", { label: "partitioned", look: "cut" }],
   ["loss", { label: "packet loss", look: "link" }],
   ["latency", { label: "added latency", look: "link" }],
@@ -17,6 +16,7 @@ export const FAULTS = new Map([
   ["stall", { label: "network stall", look: "link" }],
   ["flood", { label: "packet flood", look: "link" }],
   ["announce", { label: "forged members", look: "host", isInstant: true }],
+  ["disk", { label: "disk fault", look: "host" }],
   ["transfer-leadership", { label: "asked to lead", look: "host", isInstant: true }],
   ["remove-peer", { label: "removed from Raft", look: "host", isInstant: true }],
 ]);

@@ -20,6 +20,7 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.pacing import check_speed
 from swimnomad.tools.served.description import check_description, describe
 from swimnomad.tools.served.gossip.options import PortOptions
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 
 ONLY_ON = {"sim": ("speed", "join", "tag", "key_file", "label"), "live": ("serf_rpc", "fake_jobs")}
 """The flags that only one backend takes."""
@@ -57,7 +58,7 @@ class UpFlags(Value, frozen=True, kw_only=True):
         self._check_size(cluster)
         spec = self._common_spec(cluster)
         plan_places(self.base, spec.count + spec.clients)
-        if self.on == "sim":
+        if capabilities(self.on).is_simulated:
             spec = self._simulated(spec, scenario)
         if cluster.product and not self.file:
             check_description(scenario, self.on)
@@ -70,13 +71,13 @@ class UpFlags(Value, frozen=True, kw_only=True):
         return spec
 
     def _check_backend(self) -> None:
-        other = "sim" if self.on == "live" else "live"
+        other = "live" if capabilities(self.on).is_simulated else "sim"
         for name in ONLY_ON[other]:
             if (value := getattr(self, name)) is not False and value not in (None, ()):
                 raise click.UsageError(f"--{name.replace('_', '-')} requires --on {other}")
 
     def _cluster_fields(self) -> dict[str, object]:
-        keys = given_keys(self.key_file) if self.on == "sim" else ()
+        keys = given_keys(self.key_file) if capabilities(self.on).is_simulated else ()
         product = self.product and product_named(self.product).name
         fields = {
             "nodes": self.nodes,
@@ -90,7 +91,7 @@ class UpFlags(Value, frozen=True, kw_only=True):
         return {key: value for key, value in fields.items() if value is not None}
 
     def _check_size(self, cluster: ScenarioCluster) -> None:
-        limit = NODES_MAX if self.on == "live" else SIMULATED_NODES_MAX
+        limit = SIMULATED_NODES_MAX if capabilities(self.on).is_simulated else NODES_MAX
         if (total := cluster.size) > limit:
             text = f"--nodes and --clients must add up to at most {limit}, got {total}"
             raise click.UsageError(

@@ -34,14 +34,15 @@ lazy from swimnomad.cli.simulate.run_summary import seed_line
 lazy from swimnomad.clusters.cluster import RunningCluster
 lazy from swimnomad.clusters.places.place import AttachOptions
 lazy from swimnomad.scenario.files.loader import check_backend, check_scenario, load_tree, read_tree
-lazy from swimnomad.scenario.files.programs import (
+lazy from swimnomad.scenario.files.real_programs import (
     for_simulator,
     with_real_version,
     without_programs,
 )
+lazy from swimnomad.scenario.launching.building import RunOptions, launcher_of
 lazy from swimnomad.scenario.results.executed import describe_timings
 lazy from swimnomad.scenario.results.result import Result
-lazy from swimnomad.scenario.run import RunOptions, check_machine, run_scenario
+lazy from swimnomad.scenario.run import run_scenario
 lazy from swimnomad.scenario.spec.capabilities import ATTACHED
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.batch.compare import (
@@ -245,7 +246,7 @@ def load(
         if backend == YARDSTICK:
             continue
         try:
-            check_machine(backend, programs.load(path, backend))
+            launcher_of(backend).check_machine(programs.load(path, backend))
         except (ConfigError, UsageError) as error:
             left_out[backend] = str(error)
     return scenario, left_out

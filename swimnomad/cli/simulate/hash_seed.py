@@ -19,7 +19,7 @@ def fix_hash_seed(scenarios: Iterable[Scenario], inputs: Iterable[Path]) -> None
     is_program = Path(sys.argv[0].removesuffix("__main__.py")).name == "swimnomad"
     if IS_WINDOWS or not is_program or os.environ.get("PYTHONHASHSEED") == "0":
         return
-    if any(scenario.cluster.app for scenario in scenarios) and all(
+    if any(scenario.cluster.runs_function for scenario in scenarios) and all(
         path.is_file() or path.is_dir() for path in inputs
     ):
         command = [*module_command("swimnomad"), *sys.argv[1:]]

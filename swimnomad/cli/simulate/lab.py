@@ -120,7 +120,7 @@ def command(
         backend = ATTACHED
     programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
     programs.check_backends(backend)
-    if like is not None and (nodes or product or profile or backend != "sim"):
+    if like is not None and (nodes or product or profile or not capabilities(backend).is_simulated):
         raise click.UsageError(
             "--like cannot be combined with --nodes, --product, --profile or --on"
         )

@@ -9,10 +9,10 @@ import click
 lazy from msgspec.structs import replace
 
 from swimnomad.cli.common.options import option
+lazy from swimnomad.features.apps.with_app import with_app
 lazy from swimnomad.scenario.files.like import Likeness
 lazy from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
 lazy from swimnomad.scenario.files.programs import check_commands_allowed
-lazy from swimnomad.scenario.files.with_app import with_app
 lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 lazy from swimnomad.scenario.steps.base.scenario import Scenario

@@ -11,7 +11,7 @@ from swimnomad.base.outputs import STDOUT
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.scenario.spec.quantities import LARGE, SEED_MAX
 lazy from swimnomad.cli.common.output import echo_wrapped
-lazy from swimnomad.scenario.files.programs import stand_in_notes
+lazy from swimnomad.scenario.files.stand_ins import stand_in_notes
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.sweep.grid import Setting, parse_setting
 

@@ -117,7 +117,7 @@ class RunOutputs:
         if any(without_keys(scenario) != scenario for scenario in scenarios):
             self.has_journals = False
             click.echo(KEY_NOTICE, err=True)
-        self._has_apps = any(scenario.cluster.app for scenario in scenarios)
+        self._has_apps = any(scenario.cluster.runs_function for scenario in scenarios)
 
     def start_one(self, inputs: Collection[Path], backend: str, scenario: Scenario) -> Path | None:
         """Prepare and return the report directory of a single run, if there is one."""
@@ -128,7 +128,8 @@ class RunOutputs:
 
     def finish_one(self, directory: Path | None, result: Result) -> None:
         """Write the files of a single run."""
-        self.write_json(result.to_json())
+        if self.json_path is not None:  # The JSON has the fields of all features, so it loads them.
+            self.write_json(result.to_json())
         if directory is None:
             return
         self._save(directory, result)

@@ -5,7 +5,7 @@ from itertools import groupby
 
 from swimnomad.base.prose import abbreviated, plural
 from swimnomad.scenario.results.check_text import RUN_STATUS
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, figures_in
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
 from swimnomad.tools.batch.measures import CONVERGENCE, MEASURES, UNKNOWN, estimate, show_number
@@ -57,18 +57,9 @@ def _status(result: Result) -> str:
 
 
 def outcome(result: Result) -> str:
-    """Return the status of a run, its flaps and, with Raft, its leader changes and outages."""
+    """Return the status of a run, its flaps, and the main figures of its features."""
     parts = [_status(result), plural(result.flaps, "flap")]
-    if result.leader_changes is not None:
-        parts.append(plural(result.leader_changes, "leader change"))
-    if result.leaderless_s:
-        bound = "at least " if result.leaderless_is_lower_bound else ""
-        parts.append(f"leaderless {bound}{show_seconds(result.leaderless_s)}")
-    if result.write_outage_s is not None:
-        bound = "at least " if result.write_outage_is_lower_bound else ""
-        parts.append(f"write outage {bound}{show_seconds(result.write_outage_s)}")
-    if result.clients_down is not None:
-        parts.append(f"{plural(result.clients_down, 'client')} down")
+    parts += (text for figures in figures_in(result) for text in figures.in_brief())
     return ", ".join(parts)
 
 

@@ -22,6 +22,7 @@ from swimnomad.cli.simulate.run_options import echo_model_limits
 from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import UsageError
+from swimnomad.scenario.results.result import flat_fields
 lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
 lazy from swimnomad.cli.common.output import console
 lazy from swimnomad.cli.common.progress import run_progress
@@ -40,9 +41,10 @@ lazy from swimnomad.scenario.forecast import (
     run_cost,
     speed_hints,
 )
+lazy from swimnomad.scenario.launching.building import RunOptions, launcher_of
 lazy from swimnomad.scenario.results.result import Result
 lazy from swimnomad.scenario.results.terminal import print_report
-lazy from swimnomad.scenario.run import RunOptions, check_machine, run_scenario
+lazy from swimnomad.scenario.run import run_scenario
 lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.batch.many import Job, run_jobs
@@ -98,14 +100,14 @@ class Runs:
         self._capabilities = capabilities(self.backend)
         if not self._capabilities.is_simulated and self.base is None:  # The demo says so itself.
             for scenario in self.scenarios.values():
-                check_machine(self.backend, scenario)
+                launcher_of(self.backend).check_machine(scenario)
             echo_cluster(self.backend, found)
 
     def run_one(self, seed: int) -> int:
         """Run one scenario with one seed and return the exit status."""
         ((file, scenario),) = self.scenarios.items()
-        is_quick = self.backend == "sim" and is_quick_on_sim(scenario)
-        if self.backend == "sim":
+        is_quick = capabilities(self.backend).is_exact_simulator and is_quick_on_sim(scenario)
+        if capabilities(self.backend).is_exact_simulator:
             for advice in advice_before_run(scenario):
                 click.echo(advice, err=True)
         directory = self.outputs.start_one(self._inputs, self.backend, scenario)
@@ -118,7 +120,7 @@ class Runs:
         elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
-            is_model = self.backend == "model"
+            is_model = capabilities(self.backend).is_approximate
             with model_progress(scenario) if is_model else run_progress(1) as progress:
                 result = self._run(
                     file, scenario, seed, directory, progress.set_status, progress.set_clock
@@ -135,7 +137,7 @@ class Runs:
     def run_many(self, seeds: range, processes: int | None) -> int:
         """Run every scenario with every seed and return the exit status."""
         echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))
-        if self.backend == "sim":
+        if capabilities(self.backend).is_exact_simulator:
             echo_model_limits(self.scenarios.values())
             for hint in speed_hints(list(self.scenarios.values()), len(seeds)):
                 click.echo(hint, err=True)
@@ -163,7 +165,8 @@ class Runs:
                 status = many.run(start, forecast)
             finally:
                 if self.outputs.json_path is not None:
-                    self.outputs.write_json(msgspec.json.encode(many.results()))
+                    results = list(map(flat_fields, many.results()))
+                    self.outputs.write_json(msgspec.json.encode(results))
                 finished = [(case.file, one) for case in cases for one in case.ordered]
                 self.outputs.write_junit(finished, self._repeat_command, total)
                 self.outputs.write_index()

@@ -45,6 +45,7 @@ lazy from swimnomad.cli.simulate.batch_progress import (
 lazy from swimnomad.cli.simulate.report import open_page
 lazy from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
 lazy from swimnomad.scenario.forecast import speed_hints
+lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.spec.units import write_duration
 lazy from swimnomad.tools.batch.harm import harms_in
 lazy from swimnomad.tools.engines import Engine, JobCrashed
@@ -207,7 +208,9 @@ def command(
     if which:
         click.echo(which, err=True)
     runs_each = min(len(seeds), LIMIT_RUNS_PER_END) if span else len(seeds)
-    for hint in speed_hints(sweep.scenarios, runs_each) if grid.on == "sim" else ():
+    for hint in (
+        speed_hints(sweep.scenarios, runs_each) if capabilities(grid.on).is_exact_simulator else ()
+    ):
         click.echo(hint, err=True)
     if report is not None:
         index = report_file(report / INDEX, OVERVIEW_PAGE)

@@ -36,6 +36,7 @@ from swimnomad.tools.sweep.outcomes import (
 from swimnomad.tools.sweep.page import sweep_page
 from swimnomad.tools.sweep.slowest import PAGES_MAX, SlowestRuns
 lazy from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
+lazy from swimnomad.scenario.spec.capabilities import DEFAULT
 lazy from swimnomad.tools.sweep.grid import Grid
 lazy from swimnomad.tools.sweep.limit.results import LimitTable
 lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
@@ -306,7 +307,7 @@ def _write_pages(slowest: SlowestRuns, table: SweepTable, grid: Grid, jobs: int 
     for number, one in enumerate(table.combinations[:PAGES_MAX]):
         values = unmasked[tuple(one.settings.values())]
         about = f"{grid.describe(values)}\nslowest of {one.runs} runs: --seed {one.slowest_seed}"
-        about += "" if grid.on == "sim" else f" --on {grid.on}"
+        about += "" if grid.on == DEFAULT else f" --on {grid.on}"
         runs[number] = grid.scenario(values), one.slowest_seed, about
     with (
         open_engine(jobs) as engine,

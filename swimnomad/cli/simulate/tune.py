@@ -186,7 +186,7 @@ def command(
     if targets.scenario is not None:
         echo_model_limits([targets.scenario])
     if targets.scenario is not None and is_rollout:
-        if file or given or check or binary or on == "model":
+        if file or given or check or binary or capabilities(on).is_approximate:
             raise click.UsageError("a rollout takes no other targets, no --check and no --on model")
         cluster_now = targets.cluster(targets.current, targets.members)
         with opened_engine(jobs, cluster, [targets.scenario]) as engine:

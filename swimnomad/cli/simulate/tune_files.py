@@ -17,7 +17,7 @@ lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.products.program import Program
 lazy from swimnomad.scenario.files.loader import check_scenario
 lazy from swimnomad.scenario.files.masking import shareable_yaml
-lazy from swimnomad.scenario.run import check_machine
+lazy from swimnomad.scenario.launching.building import launcher_of
 lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.tune.advice import Advice
@@ -46,7 +46,7 @@ def check_real(targets: Targets, backend: str, binary: str = "") -> ProgramChoic
     elif binary:
         raise click.UsageError(f"--binary: swimnomad cannot start {targets.definition.title}")
     check_scenario(scenario, backend)
-    check_machine(backend, scenario)
+    launcher_of(backend).check_machine(scenario)
     return programs
 
 

@@ -7,19 +7,17 @@ from swimnomad.features.ring.checks import extent_text, loss_texts
 from swimnomad.features.ring.facts import Episode, Ring
 from swimnomad.features.ring.figures import RingEpisode, RingFigures
 from swimnomad.features.ring.settings import Request
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.reporter import Reporter
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.topics import Clauses, Topic
-from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 class RingReporter(Reporter):
     """Describes the losses of the ring's quorum, and its unhealthy entries."""
 
-    def figures(self, scenario: Scenario, facts: Facts, result: Result, now: float) -> RingFigures:
-        ring = facts.of(Ring)
+    def figures(self, result: Result) -> RingFigures:
+        ring, now = self._facts.of(Ring), self._now
         if ring.settings is None:
             return RingFigures()
 

@@ -3,22 +3,18 @@
 from swimnomad.base.prose import plural
 from swimnomad.features.updates.facts import Updates
 from swimnomad.features.updates.figures import UpdateFigures
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.reporter import Reporter
 from swimnomad.scenario.results.result import SPREAD_STEPS, Result, Spread
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.units import show_fraction, show_seconds
-from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 class UpdateReporter(Reporter):
     """Describes how fast the updates spread, and how many deliveries are missing."""
 
-    def figures(
-        self, scenario: Scenario, facts: Facts, result: Result, now: float
-    ) -> UpdateFigures:
-        stream = facts.of(Updates).of_step()
+    def figures(self, result: Result) -> UpdateFigures:
+        stream = self._facts.of(Updates).of_step()
         if not stream.expected:
             return UpdateFigures()
         half, most, whole = stream.times_to((0.5, 0.99, 1.0))
@@ -29,7 +25,7 @@ class UpdateReporter(Reporter):
             update_p99_s=most,
             update_all_s=whole,
             updates_missed=stream.missing,
-            update_spread=Spread(facts.nodes.peak_count, half, whole, tuple(curve)),
+            update_spread=Spread(self._facts.nodes.peak_count, half, whole, tuple(curve)),
         )
 
     def clauses(self, run: ObservedRun) -> Clauses:

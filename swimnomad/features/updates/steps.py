@@ -98,7 +98,7 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
         if self.keys and product.serf:
             text = f"{product.title} sends user events, of which none replaces another"
             yield Problem(f"{key}.keys", text)
-        if survey.cluster.app or survey.has_outside:
+        if survey.cluster.runs_function or survey.has_outside:
             yield Problem(key, "not supported with `app`, or with gossip ports for real programs")
         elif survey.cluster.raft and not product.serf:
             yield Problem(key, f"not supported with Raft on {product.title}")

@@ -3,24 +3,17 @@
 Start with `views.py`. To add a check, add a class to one of these modules, or to a feature.
 """
 
-from swimnomad.scenario.expect import (
-    failures,
-    load,
-    messages,
-    nodes,
-    programs,
-    servers,
-    views,
-)
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.keywords import Vocabulary
+lazy from swimnomad.scenario.expect.failures import DetectedCheck
 
-CHECKS = Vocabulary(CheckKind, "checks", views, failures, messages, load, nodes, servers, programs)
+_MODULES = ("views", "failures", "messages", "load", "nodes")
+CHECKS = Vocabulary(CheckKind, (f"{__name__}.{module}" for module in _MODULES), "checks")
 
 
 def is_condition(word: str) -> bool:
     """Return whether a step can wait for the check with this name."""
-    return CHECKS[word].KIND in ("state", "news") or CHECKS[word] is failures.DetectedCheck
+    return CHECKS[word].KIND in ("state", "news") or CHECKS[word] is DetectedCheck
 
 
 def conditions() -> list[str]:

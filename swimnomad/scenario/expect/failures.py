@@ -11,7 +11,6 @@ from swimnomad.scenario.expect.views import one_node
 from swimnomad.scenario.facts.detection import Observers, Outage, OutagesStarted
 from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.nodes import ProcessChanged, RulesChanged
-from swimnomad.scenario.facts.nomad_clients import clients_in
 from swimnomad.scenario.facts.tables import Reports, Span
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -250,43 +249,6 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         ]
         total = plural(count, "false positive")
         return f"{total}: {some(shown, total=count)}" if shown else total
-
-
-class ClientsDownCheck(CheckKind, tag="clients-down"):
-    """At most `max` Nomad clients are marked down while their process is running or paused."""
-
-    NEEDS_RAFT: ClassVar[bool] = True
-    READS: ClassVar = ("errors",)
-    KIND: ClassVar = "count"
-    SHORT: ClassVar[str] = "max"
-    max: int = 0
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if not survey.clients:
-            yield Problem(
-                key, "requires Nomad clients; set cluster.product: nomad and cluster.clients"
-            )
-
-    def expected(self) -> str:
-        """Describe the limit."""
-        limit = f"at most {plural(self.max, 'running client')}" if self.max else "no running client"
-        return f"{limit} marked down"
-
-    def _clients(self) -> list[str]:
-        downs = self.scene.facts.clients.running_downs
-        return clients_in([one for one in downs if one.start_s >= self.scene.start])
-
-    def judge(self) -> Judgement:
-        """Compare the number of clients with the limit."""
-        count, clients = len(self._clients()), self.scene.facts.clients
-        examined = len(clients.lives) if self.scene.count_observers() else count
-        return Judgement(count <= self.max, examined, count=count)
-
-    def measured(self) -> str:
-        """Return the number of clients, and the first few."""
-        if not (names := self._clients()):
-            return "no running client was marked down"
-        return f"{plural(len(names), 'running client')} marked down: {some(names)}"
 
 
 class DisseminationCheck(CheckKind, tag="dissemination"):

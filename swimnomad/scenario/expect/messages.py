@@ -137,6 +137,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
     Once the query has timed out, the nodes that were running at that time count.
     """
 
+    NEEDS_CORE: ClassVar[bool] = True
     NEEDS_MEMBER: ClassVar[bool] = True
     SENT_BY: ClassVar = QueryStep
 

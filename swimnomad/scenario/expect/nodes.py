@@ -104,6 +104,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
 class InvariantsCheck(CheckKind, tag="invariants"):
     """No protocol invariant is violated. They are checked after every input of every node."""
 
+    IS_SAFETY: ClassVar[bool] = True
     NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"

@@ -261,6 +261,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     The first status is the one at the start of the check.
     """
 
+    NEEDS_CORE: ClassVar[bool] = True
     HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"

@@ -237,3 +237,26 @@ class AppMessagesCaptured(RunEvent, frozen=True):
 
 OnProgress = Callable[[str], None]
 """Callback that receives a status line whenever the run enters a new phase."""
+
+
+class ProgramPrinted(RunEvent, frozen=True):
+    """The program on a node has printed a line."""
+
+    time: float
+    node: str
+    line: str
+
+
+class ProgramFinished(RunEvent, frozen=True):
+    """A node's process has ended by itself, without an error."""
+
+    time: float
+    node: str
+
+
+class ProgramExited(RunEvent, frozen=True):
+    """A program with `restart-after` has exited by itself, and is due again in `delay` seconds."""
+
+    time: float
+    node: str
+    delay: float

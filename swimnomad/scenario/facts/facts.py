@@ -10,26 +10,22 @@ from types import MethodType
 from typing import Any
 
 from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
-from swimnomad.scenario.facts.applications import Applications
 from swimnomad.scenario.facts.deliveries import Deliveries
 from swimnomad.scenario.facts.detection import Detections
 from swimnomad.scenario.facts.failures import FailureEvents
 from swimnomad.scenario.facts.faults import FaultLog, ProbeTiming
 from swimnomad.scenario.facts.flaps import Flaps
-from swimnomad.scenario.facts.history import History
-from swimnomad.scenario.facts.leadership import Leadership
 from swimnomad.scenario.facts.leaves import Leaves
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.messages import Messages
 from swimnomad.scenario.facts.nodes import NodeTable
-from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.queues import Queues
-from swimnomad.scenario.facts.raft import RaftStates
 from swimnomad.scenario.facts.samples import Samples
 from swimnomad.scenario.facts.steps import StepEffects
 from swimnomad.scenario.facts.tags import MemberTags
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import SUBSCRIPTIONS, Aspect, Change
+from swimnomad.scenario.facts.user_errors import UserErrors
 from swimnomad.scenario.spec.features import declared, feature_of
 
 
@@ -39,6 +35,10 @@ class FeatureTopic:
     def __init__(self, facts: Facts) -> None:
         self._nodes, self._faults = facts.nodes, facts.faults
 
+    def counts(self) -> dict[str, int]:
+        """Return the counters that a check compares with their values at its start."""
+        return {}
+
 
 class Facts:
     """The topics of one run: the engine's as attributes, and those of features through `of`."""
@@ -47,24 +47,20 @@ class Facts:
         self, timing: ProbeTiming, timeline: Timeline, features: Container[str] = ()
     ) -> None:
         self.timeline = timeline
-        self.clients = NomadClients()
-        self.nodes = nodes = NodeTable(timeline, self.clients)
+        self.nodes = nodes = NodeTable(timeline)
         self.lists = lists = MemberLists(timeline, nodes)
         self.faults = faults = FaultLog(timing)
         self.detection = Detections(nodes, lists, faults)
         self.failures = FailureEvents(nodes, lists, faults)
         self.flaps = Flaps(nodes, lists, faults)
         self.leaves = Leaves(nodes)
-        self.leadership = Leadership(nodes, faults)
-        self.raft = RaftStates(timeline, nodes)
-        self.history = History()
         self.messages = Messages(timeline)
         self.deliveries = Deliveries(timeline, nodes)
         self.tags = MemberTags(timeline)
         self.queues = Queues(faults)
         self.samples = Samples()
         self.steps = StepEffects()
-        self.apps = Applications()
+        self.user_errors = UserErrors()
 
         self._handlers: dict[type, list[Callable[[Any], Change | None]]] = {}
         self._aspects: dict[type, tuple[Aspect, ...]] = {}
@@ -86,6 +82,11 @@ class Facts:
     def features(self) -> set[str]:
         """The features that have a topic in this run."""
         return set(map(feature_of, self._of_features))
+
+    def feature_counts(self) -> dict[str, int]:
+        """Return the `FeatureTopic.counts` of all topics."""
+        topics = self._of_features.values()
+        return {name: count for topic in topics for name, count in topic.counts().items()}
 
     def _subscribe(self, topic: object) -> None:
         for handler, kind, aspects in SUBSCRIPTIONS.get(type(topic).__name__, ()):

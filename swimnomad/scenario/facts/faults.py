@@ -14,8 +14,7 @@ import msgspec
 
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.scenario.facts.events import ClusterReady
-from swimnomad.scenario.facts.nodes import ProcessChanged
-from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
+from swimnomad.scenario.facts.nodes import ClientLifeChanged, ProcessChanged
 from swimnomad.scenario.facts.topic import on
 
 

@@ -13,7 +13,6 @@ from typing import NamedTuple
 from swimnomad.base.names import OUTSIDE
 from swimnomad.protocol.cluster_events import Life, LifeChanged, RunEvent
 from swimnomad.scenario.facts.node_set import NodeSet, Numbering
-from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Change, on
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
@@ -28,6 +27,14 @@ class ClusterDeclared(RunEvent, frozen=True):
     labels: Mapping[str, str] = {}
     tests: Collection[str] = ()
     has_outside: bool = False
+
+
+class ClientLifeChanged(RunEvent, frozen=True):
+    """The process of a node that is no member has changed state. The first such event adds it."""
+
+    time: float
+    node: str
+    life: Life
 
 
 class NodeAdded(RunEvent, frozen=True):
@@ -154,10 +161,12 @@ class Split(NamedTuple):
 class NodeTable:
     """The processes of the members, and their roles."""
 
-    def __init__(self, timeline: Timeline, clients: NomadClients) -> None:
-        self._timeline, self._clients = timeline, clients
+    def __init__(self, timeline: Timeline) -> None:
+        self._timeline = timeline
         self.lives: dict[str, Life] = {}
         """The process of each member of the gossip pool."""
+        self.clients: dict[str, Life] = {}
+        """The process of each node that is no member, such as a Nomad client."""
         self.numbering = Numbering()
         self._by_life: dict[str, NodeSet] = {}
         self.boots: dict[str, int] = {}
@@ -213,8 +222,11 @@ class NodeTable:
     @property
     def processes(self) -> Mapping[str, Life]:
         """The process of each member and of each Nomad client."""
-        clients = self._clients.lives
-        return {**self.lives, **clients} if clients else self.lives
+        return {**self.lives, **self.clients} if self.clients else self.lives
+
+    @on(ClientLifeChanged, "nodes")
+    def _on_client(self, event: ClientLifeChanged) -> None:
+        self.clients[event.node] = event.life
 
     @property
     def link_ends(self) -> Mapping[str, Life]:

@@ -14,7 +14,7 @@ from swimnomad.protocol.cluster_events import (
 from swimnomad.scenario.facts.events import OnProgress
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import ProbeTiming
-from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
+from swimnomad.scenario.facts.nodes import ClientLifeChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change
 
@@ -89,7 +89,7 @@ class EventStream:
 
     def set_life(self, now: float, name: str, life: Life, place: str = "") -> None:
         """Emit the new state of a member's or a Nomad client's process; see `LifeChanged`."""
-        if name in self.facts.clients.lives:
+        if name in self.facts.nodes.clients:
             self.emit(ClientLifeChanged(now, name, life))
         else:
             self.emit(LifeChanged(now, name, self.facts.nodes.regions.get(name, ""), life, place))

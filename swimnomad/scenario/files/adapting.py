@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from swimnomad.base.prose import listed, some_names
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
-from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.resizing import Retargeting, resized_nodes
 from swimnomad.scenario.files.validate_form import arguments_of
 from swimnomad.scenario.files.written_fields import (
@@ -230,7 +229,7 @@ def _awaits_leader(owner: object) -> bool:
         owner = owner.after
     elif isinstance(owner, StepKind):
         owner = owner.inner_wait
-    return isinstance(owner, Expectation | Condition) and isinstance(owner.args, LeaderCheck)
+    return isinstance(owner, Expectation | Condition) and owner.args.AWAITS_ELECTION
 
 
 def _without_cluster(root: yaml.MappingNode) -> yaml.MappingNode:

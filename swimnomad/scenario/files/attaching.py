@@ -1,21 +1,18 @@
 """Adapts a scenario to a running cluster, and refuses what must not or cannot be done to it."""
 
-from collections.abc import Container, Iterator, Mapping
-from typing import Any
+from collections.abc import Container, Iterator
 
 from msgspec.structs import replace
 
-from swimnomad.base.node_names import common_prefix, numbered_names, real_name, unused_names
+from swimnomad.base.node_names import common_prefix, numbered_names, unused_names
 from swimnomad.base.prose import abbreviated, listed, plural
+from swimnomad.scenario.files.aliases import renamed
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.target_fields import targets_in, with_targets
+from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
-    SERVERS,
-    is_glob,
-    is_late,
     matching,
     random_pick,
 )
@@ -46,7 +43,9 @@ def fitted(
     if given.start == "ready":
         cluster = replace(cluster, start="ready")
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
-    problems = [Problem("cluster.app", "not supported with --attach")] if given.app else []
+    problems = (
+        [Problem("cluster.app", "not supported with --attach")] if given.runs_function else []
+    )
     if scenario.drill and len(attached.members) == 1:
         text = (
             f"needs at least two members, but {attached.members[0]} has no peer to detect a fault"
@@ -118,34 +117,6 @@ def _targets_clients(scenario: Scenario, attached: AttachedCluster) -> bool:
     return False
 
 
-def with_fault_targets(scenario: Scenario) -> Scenario:
-    """Keep `leader` and `random` within one region, in a drill or if the user has selected one.
-
-    In a drill without Raft, `leader` stands for `random`.
-    """
-    regions, aliases = scenario.cluster.regions, {}
-    selected = scenario.attached.region if scenario.attached else ""
-    if len(regions) > 1 and (selected or scenario.drill):
-        region = selected or max(regions, key=scenario.cluster.sizes.__getitem__)
-        aliases = {role: f"{role} {region}" for role in ("leader", "follower")}
-        aliases["random"] = f"random of {region}"
-        note = f"Of the regions {listed(sorted(regions))}, nodes were picked only in {region}."
-        scenario = replace(scenario, notes=(*scenario.notes, note))
-    if scenario.drill and scenario.cluster.clients:  # No peer detects the fault of a Nomad client.
-        aliases["random"] = f"random of {SERVERS}"
-    if scenario.drill and not scenario.cluster.raft:
-        aliases["leader"] = aliases.get("random", "random")
-    return renamed(scenario, aliases) if aliases else scenario
-
-
-def renamed(scenario: Scenario, aliases: Mapping[str, str]) -> Scenario:
-    """Return a scenario with the real name for each alias among its targets."""
-    parts = ("steps", "expect", "network")
-    return replace(
-        scenario, **{name: with_aliases(getattr(scenario, name), aliases) for name in parts}
-    )
-
-
 def ignored_keys(
     given: ScenarioCluster, real: ScenarioCluster, keys: Container[str]
 ) -> Iterator[str]:
@@ -158,21 +129,6 @@ def ignored_keys(
         yield "`config`"
     if "cluster.clients" in keys and not given.clients:  # The loader has made them nodes.
         yield "`clients`"
-
-
-def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
-    """Return a part of a scenario with the real name for each alias among its targets."""
-    return with_targets(
-        value, lambda target: _real_names(target, aliases), lambda one: real_name(one, aliases)
-    )
-
-
-def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
-    if is_glob(target):
-        aliases = {alias: name for alias, name in aliases.items() if not is_late(alias)}
-        if matching(target, aliases.values()):
-            return [target]
-    return [aliases[alias] for alias in matching(target, aliases)] or [real_name(target, aliases)]
 
 
 def _refusal(scenario: Scenario, attached: AttachedCluster, needs: list[str]) -> str | None:

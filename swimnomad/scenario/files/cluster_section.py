@@ -15,8 +15,6 @@ from swimnomad.base.inputs import files_read
 from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
-from swimnomad.products.catalog import product_named
-from swimnomad.products.nomad import NOMAD
 from swimnomad.scenario.files.errors import read_each
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.spec.cluster import (
@@ -26,9 +24,9 @@ from swimnomad.scenario.spec.cluster import (
     cluster_sections,
 )
 from swimnomad.scenario.spec.problem import fields_of
-from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
-from swimnomad.scenario.spec.validate_names import duplicate_problems, keyed_names
+lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.products.configuration.settings import ProductConfig, read_configuration
+lazy from swimnomad.scenario.files.cluster_clients import with_clients
 lazy from swimnomad.scenario.files.outside import outside, unquoted_outside
 
 
@@ -61,30 +59,10 @@ def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
                 f"{printable(found['config'].value)}: ignored bootstrap_expect; with `raft` or "
                 "`servers`, all initial servers of the scenario elect the first leader."
             )
-    if cluster.app and folder is not None:
-        # Absolute, so that a scenario that is saved elsewhere finds the module too.
-        directory = os.path.abspath(folder / cluster.app_dir)
-        cluster = msgspec.structs.replace(
-            cluster, app_dir="" if directory == os.getcwd() else directory
-        )
-    if "clients" not in found:
-        return cluster
-    if not {"nodes", "zones", "regions"} & found.keys() and isinstance(cluster.servers, int):
-        cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
-    if reader.has_nomad_clients:
-        return cluster
-    # Validation decides on Nomad's clients, because an attached cluster may have several regions.
-    if (cluster.regions and cluster.definition is not NOMAD) or not 1 <= cluster.size <= NODES_MAX:
-        text = f"expected a single region with at most {NODES_MAX} nodes"
-        reader.fail_at("cluster.clients", text)
-    if cluster.definition is NOMAD:
-        return cluster
-    reader.report(duplicate_problems(cluster))
-    merged = _with_gossiping_clients(cluster)
-    written = {name: key for key, name in keyed_names(cluster)}
-    for key, name in keyed_names(merged):
-        reader.alias(key, written.get(name, "cluster"))
-    return merged
+    if cluster.feature_keys and folder is not None:
+        feature_keys = tuple(keys.in_directory(folder) for keys in cluster.feature_keys)
+        cluster = msgspec.structs.replace(cluster, feature_keys=feature_keys)
+    return with_clients(cluster, reader, found) if "clients" in found else cluster
 
 
 def _read_keys(reader: Reader, node: yaml.Node, found: Mapping[str, yaml.Node]) -> ScenarioCluster:
@@ -110,20 +88,6 @@ def _server_count(cluster: ScenarioCluster) -> int | None:
     if isinstance(cluster.servers, int):
         return cluster.servers
     return next(iter(cluster.sizes.values())) if cluster.raft and not cluster.servers else None
-
-
-def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:
-    """Add the clients to the nodes. The servers stay the same."""
-    places = cluster.all_places
-    servers = cluster.server_names or tuple(cluster.node_places)
-    names = (*cluster.node_places, *cluster.client_places)
-    cluster = msgspec.structs.replace(cluster, servers=servers, clients=0)
-    if not cluster.zones:
-        return msgspec.structs.replace(cluster, nodes=names)
-    zones: dict[str, Nodes] = {
-        zone: tuple(name for name in names if places[name] == zone) for zone in cluster.zones
-    }
-    return msgspec.structs.replace(cluster, zones=zones)
 
 
 def _read_named(name: str, folder: Path | None, reader: Reader) -> ProductConfig:

@@ -10,7 +10,7 @@ from swimnomad.base.yaml_nodes import compose
 from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
 from swimnomad.errors import UsageError
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.attaching import renamed
+from swimnomad.scenario.files.aliases import renamed
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec

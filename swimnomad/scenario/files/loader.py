@@ -24,12 +24,11 @@ from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_b
 from swimnomad.errors import ConfigError, MalformedDocument
 from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.files import validate_form
-from swimnomad.scenario.files.attaching import fitted, with_fault_targets
+from swimnomad.scenario.files.aliases import with_role_names
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
-from swimnomad.scenario.files.programs import with_default_timings
+from swimnomad.scenario.files.programs import names_programs
 from swimnomad.scenario.files.reading import Reader, parse_or, show
-from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -45,11 +44,14 @@ from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.scenario.files.assumed_servers import with_assumed_servers
+lazy from swimnomad.scenario.files.attaching import fitted
 lazy from swimnomad.scenario.files.datacenters import with_tested_pool
+lazy from swimnomad.scenario.files.fault_targets import with_fault_targets
 lazy from swimnomad.scenario.files.like import Likeness
 lazy from swimnomad.scenario.files.network_file import read_named
 lazy from swimnomad.scenario.files.outside import outside
 lazy from swimnomad.scenario.files.program_file import find_program, with_files
+lazy from swimnomad.scenario.files.real_programs import with_default_timings
 
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
@@ -231,7 +233,7 @@ def load_nodes(
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)
         scenario = msgspec.structs.replace(scenario, cluster=cluster)
-    if not {"cluster.profile", "cluster.scale"} & reader.lines.keys():
+    if not {"cluster.profile", "cluster.scale"} & reader.lines.keys() and names_programs(scenario):
         scenario = with_default_timings(scenario)
     with parser.errors.collect():
         for places in ("regions", "zones"):
@@ -241,7 +243,9 @@ def load_nodes(
             scenario, missing = fitted(scenario, found, reader.lines)
             reader.report(iter(missing))
         if on:
-            scenario = with_fault_targets(with_role_names(scenario))
+            scenario = with_role_names(scenario)
+            if scenario.drill or scenario.attached:
+                scenario = with_fault_targets(scenario)
             is_open = found is None and like is None and "cluster.raft" not in reader.lines
             if is_open and scenario.cluster.product:
                 scenario = with_assumed_servers(scenario, on)

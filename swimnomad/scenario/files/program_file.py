@@ -11,7 +11,8 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.errors import ConfigError
-from swimnomad.products.program import BUILT_IN, Program
+from swimnomad.products.catalog import BUILT_IN
+from swimnomad.products.program import Program
 from swimnomad.scenario.files.outside import unquoted_outside
 from swimnomad.scenario.files.program_variables import with_variables
 from swimnomad.scenario.files.reading import Reader

@@ -28,7 +28,6 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
 from swimnomad.errors import KeyringError, OutOfRange, UsageError
-from swimnomad.products.catalog import product_named
 from swimnomad.products.product import Product
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, FileError, InvalidFile, read_each
@@ -47,6 +46,7 @@ from swimnomad.scenario.spec.units import (
     parse_size,
 )
 lazy from swimnomad.base.redaction import redact
+lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.protocol.gossip_keys import decode_key
 lazy from swimnomad.scenario.files.traces import Traces
 

@@ -8,7 +8,7 @@ from string import digits
 from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.role_names import role_names
+from swimnomad.scenario.files.aliases import role_names
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.quantities import Nodes, Targets
 from swimnomad.scenario.spec.targets import matching

@@ -15,8 +15,8 @@ import msgspec
 
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
-from swimnomad.products.catalog import BY_NAME, PRODUCTS
-from swimnomad.products.program import BUILT_IN, Program
+from swimnomad.products.catalog import BUILT_IN, BY_NAME, PRODUCTS
+from swimnomad.products.program import Program
 from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.files.validate_form import accepts_true

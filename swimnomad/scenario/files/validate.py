@@ -11,32 +11,21 @@ step can refer to nodes and IDs that an earlier step introduced.
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
-from swimnomad.products.program import Program
 from swimnomad.protocol.serf.config import UPDATES_MAX
 from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.expect.failures import DetectedCheck
-from swimnomad.scenario.files.attaching import network_refusals, refusals
-from swimnomad.scenario.files.capacity import memory_problems
+from swimnomad.scenario.files.capacity import backend_problems
 from swimnomad.scenario.files.programs import programs_of
-from swimnomad.scenario.files.validate_programs import (
-    name_problems,
-    pool_problems,
-    program_problems,
-    setting_name_problems,
-    unsupported,
-)
 from swimnomad.scenario.spec.capabilities import (
     capabilities,
     refusal,
-    runs_raft,
     supports,
 )
 from swimnomad.scenario.spec.features import FEATURES, declared
@@ -54,7 +43,11 @@ from swimnomad.scenario.spec.targets import (
     rewritten,
 )
 from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, is_duration
-from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
+from swimnomad.scenario.spec.validate_cluster import (
+    cluster_problems,
+    setting_name_problems,
+    size_problems,
+)
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -67,8 +60,7 @@ from swimnomad.scenario.steps.base.step import (
 )
 from swimnomad.scenario.steps.base.survey import Rules
 from swimnomad.scenario.steps.loops import EACH, earliest_start, minimum_length
-lazy from swimnomad.scenario.files.model_vocabulary import model_problems
-lazy from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
+lazy from swimnomad.scenario.files.attaching import network_refusals, refusals
 lazy from swimnomad.scenario.spec.validate_groups import group_problems
 
 STEPS_MAX = 100_000
@@ -93,9 +85,7 @@ def problems(scenario: Scenario, on: str) -> Problems:
     if missing := list(_missing_features(scenario)):
         yield from _local(missing)
         return
-    if on == "model":
-        yield from model_problems(scenario)
-    yield from memory_problems(scenario, on)
+    yield from backend_problems(scenario, on)
     yield from Validator(scenario, on).all()
 
 
@@ -103,7 +93,7 @@ def _missing_features(scenario: Scenario) -> Problems:
     for feature in sorted(scenario.features.difference(FEATURES)):
         key = scenario.cluster.features.get(feature)
         text = f"needs the feature `{feature}`, which this copy of swimnomad does not have"
-        yield Problem(f"cluster.{key}" if key else "steps", text)
+        yield Problem(f"cluster.{key}" if key else "drill" if scenario.drill else "steps", text)
 
 
 class Validator(StepSurvey):
@@ -112,10 +102,8 @@ class Validator(StepSurvey):
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario.cluster, on, scenario.attached, scenario.has_outside)
         self.scenario = scenario
-        self._programs: list[Program] = []
-        """The programs that nodes run, without the unknown ones."""
-        self._add_programs(scenario)
-        self._rules = [kind(self) for kind in declared(Rules, "validation", scenario.features)]
+        self._rules: dict[type, Rules] = {}
+        self._prepare_for(scenario)
         self._last: StepKind | None = None
         """The latest step outside of loops."""
         self._executed = 0
@@ -126,17 +114,17 @@ class Validator(StepSurvey):
         self._earliest = 0.0
         """The earliest time at which all steps so far can be done; conditions count as 0 s."""
 
-    @cached_property
-    def _raft_clusters(self) -> RaftClusterRules:
-        return RaftClusterRules(self)
-
-    def _add_programs(self, scenario: Scenario) -> None:
+    def _prepare_for(self, scenario: Scenario) -> None:
+        """Add the programs that a scenario uses, and the rules of its features."""
         is_attached = capabilities(self.on).is_attached
-        self._programs = self._programs + [
+        self.programs = self.programs + [
             one
             for one in programs_of(scenario)
-            if (one.launcher or one.command or is_attached) and one not in self._programs
+            if (one.launcher or one.command or is_attached) and one not in self.programs
         ]
+        for kind in declared(Rules, "validation", scenario.features):
+            if kind not in self._rules:
+                self._rules[kind] = kind(self)
 
     def all(self) -> Problems:
         """Yield the errors of the whole scenario."""
@@ -144,12 +132,15 @@ class Validator(StepSurvey):
         later = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
         if not capabilities(self.on).is_attached:
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
-            for rules in self._rules:
+            for rules in self._rules.values():
                 yield from _local(rules.cluster_problems())
             if scenario.cluster.groups:
                 yield from _local(group_problems(scenario.cluster, self.on))
-            yield from _local(program_problems(scenario.cluster, self.on))
-            yield from pool_problems(scenario.cluster, self._programs, self.on)
+            for rules in self._rules.values():
+                yield from rules.pool_problems()
+            yield from setting_name_problems(
+                self.programs, self.cluster.overrides, "cluster.overrides"
+            )
         wrong_network = list(_local(network_problems(scenario.network, self.places, self.on)))
         yield from wrong_network
         if scenario.attached and not wrong_network:
@@ -216,14 +207,12 @@ class Validator(StepSurvey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
-        if runs_raft(self.cluster, self.on):
-            yield from self._raft_clusters.problems(args, key)
+        for rules in self._rules.values():
+            yield from rules.step_problems(args, key)
         # A real agent that has stopped still counts towards the limits, since it keeps its address.
         if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
             for target in args.subjects:  # A random target may select any node.
                 self.stopped.update(matching(target, self.places, self.places) or self.places)
-        if args.new_program:
-            yield from name_problems(self.cluster, args.new_program, f"{key}.program", self.on)
         yield from self._targets(args, key)
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
@@ -250,18 +239,13 @@ class Validator(StepSurvey):
             yield from refused
             return
         product = self.cluster.definition
-        # The simulator can do more to a process than a real host can.
-        is_simulated = self.cluster.runs_commands and capabilities(self.on).runs_python
-        needs_support = not (args.IS_UNIVERSAL or is_simulated)
-        if needs_support and (lacking := list(unsupported(self._programs, word, key))):
-            yield from lacking
-        elif args.NEEDS_SERF and not product.serf:
+        for rules in self._rules.values():
+            yield from rules.refusals(
+                word, key, is_universal=args.IS_UNIVERSAL, needs_member=args.NEEDS_MEMBER
+            )
+        if args.NEEDS_SERF and not product.serf:
             text = f"{word} requires Serf, which {product.title} does not use"
             yield Problem(key, text + _WITHOUT_SERF.get(word, ""))
-        elif args.NEEDS_MEMBER and self.cluster.app_members:
-            yield Problem(key, f"{word} requires swimnomad's gossip, which app-members replaces")
-        elif args.NEEDS_MEMBER and is_simulated:
-            yield Problem(key, f"{word} requires swimnomad's gossip, which the program replaces")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
 
@@ -274,13 +258,6 @@ class Validator(StepSurvey):
             found = self.scenario.attached
             why = f", which was not found in {found.title}" if found else "; set cluster.raft: true"
             yield Problem(key, f"{word} requires Raft{why}", needs_raft=True)
-
-    def program_problems(
-        self, settings: Mapping[str, object], key: str, label: str = ""
-    ) -> Problems:
-        yield from setting_name_problems(self._programs, settings, f"{key}.overrides")
-        if label:
-            yield from unsupported(self._programs, "labels", f"{key}.label")
 
     def _runs(self, steps: Iterable[TimedStep], times: int = 1) -> Iterator[tuple[StepKind, int]]:
         """Yield each step and inner step, with how often its loops and recurrences execute it."""

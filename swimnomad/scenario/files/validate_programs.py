@@ -1,103 +1,20 @@
-"""Validation of the programs that nodes run, and of what a scenario asks of them."""
+"""Validation of the definition of a program."""
 
-import itertools
 import re
 from collections.abc import Iterable, Sequence
 
 from swimnomad.base.names import PORT_MAX
 from swimnomad.base.suggestions import choices
-from swimnomad.errors import UsageError
-from swimnomad.products.agent_settings import DSKIT_TYPES
+from swimnomad.products.catalog import BUILT_IN
 from swimnomad.products.launch import MemberSource, NodeRequest, placeholders_in
-from swimnomad.products.program import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Program
-from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.products.program import PLACEHOLDERS, Program
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
-from swimnomad.scenario.spec.targets import matching
-from swimnomad.scenario.spec.validate_cluster import no_clients
-from swimnomad.sim.tcp_packets import TCP_TYPES
-lazy from swimnomad.sim.app.program.command import parse_command
 
 _ONLY_PRODUCTS = ("binary", "args")
 _ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test", "stdin", "restart-after")
 RESTART_AFTER_MIN = 0.1
 """Seconds within which a run notices an exit."""
 _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
-
-
-def unsupported(programs: Sequence[Program], word: str, key: str) -> Problems:
-    """Yield an error if one of the programs lacks a step, a check or a `cluster` key."""
-    for program in programs:
-        is_own = program.definition is OWN_AGENT.definition
-        if not is_own and word not in program.features:
-            needs_leader = program.command and word in ("raft", "leader", "peers")
-            hint = "; its definition needs `leader`" if needs_leader else ""
-            yield Problem(key, f"{program.title} does not support {word}{hint}")
-            return
-
-
-def name_problems(cluster: ScenarioCluster, name: str, key: str, on: str) -> Problems:
-    """Yield errors for a reference to a program."""
-    if name not in cluster.programs and not Program(product=name).launcher:
-        known = choices(name, (*cluster.programs, *BUILT_IN))
-        yield Problem(key, f"unknown program {name!r}; expected one of {known}")
-    yield from _backend(cluster, cluster.program_named(name), key, on)
-
-
-def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> Problems:
-    """Yield the reasons why a backend cannot run a program."""
-    if capabilities(on).runs_programs:
-        return
-    if not capabilities(on).runs_python:
-        yield Problem(key, f"other programs are not supported on {on}; use --on hosts")
-    elif not program.command:
-        text = f"programs other than Python commands are not supported on {on}"
-        yield Problem(key, f"{text}; use --on hosts")
-    elif (nodes := sum(cluster.sizes.values())) > LOCAL_NODES_MAX:
-        yield Problem(key, f"expected at most {LOCAL_NODES_MAX} nodes with a program, got {nodes}")
-    elif cluster.app:
-        yield Problem(key, "cannot be combined with `app`")
-    elif not all(one.command for one in cluster.node_programs.values()):
-        yield Problem(key, f"on {on}, either every node runs a command or none; use --on hosts")
-    elif program.members.command or (program.leader and cluster.raft):
-        what = "members.command" if program.members.command else "leader"
-        yield Problem(key, f"`{what}` is not supported on {on}; use --on hosts")
-    elif all(program.command) and "\0" not in "".join((*program.command, program.directory)):
-        try:
-            program.check_directory()
-            words = [program.find(program.command[0]), *program.command[1:]]
-            parse_command(words, program.env.get("PATH"))
-        except UsageError as error:
-            yield Problem(key, str(error))
-
-
-def program_problems(cluster: ScenarioCluster, on: str) -> Problems:
-    """Yield the errors in the programs of a cluster."""
-    for name, program in cluster.programs.items():
-        yield from definition_problems(program, f"cluster.programs.{name}")
-    if cluster.program is not None:
-        yield from _backend(cluster, cluster.main_program, "cluster.program", on)
-        if cluster.program.product not in cluster.programs:
-            yield from definition_problems(cluster.program, "cluster.program", cluster.programs)
-        elif cluster.program != Program(product=cluster.program.product):
-            yield Problem("cluster.program", "a name from `programs` takes no other keys")
-    yield from _kinds(cluster, on)
-
-
-def _kinds(cluster: ScenarioCluster, on: str) -> Problems:
-    taken: dict[str, str] = {}
-    places = cluster.node_places if cluster.kind else {}
-    for program, targets in cluster.kind.items():
-        key = f"cluster.kind.{program}"
-        for target in targets:
-            yield from name_problems(cluster, program, key, on)
-            names = matching(target, places, places)
-            if not names:
-                yield Problem(key, f"{target!r} matches no node; expected node names or globs")
-            for name in names:
-                if (other := taken.setdefault(name, program)) != program:
-                    yield Problem(key, f"{name} already runs {other}")
 
 
 def definition_problems(program: Program, key: str, names: Iterable[str] = ()) -> Problems:
@@ -179,48 +96,3 @@ def _texts(texts: Iterable[str], key: str) -> Problems:
             if name not in PLACEHOLDERS:
                 known = choices(name, PLACEHOLDERS)
                 yield Problem(key, f"unknown placeholder {{{name}}}; expected one of {known}")
-
-
-def setting_name_problems(programs: Sequence[Program], names: Iterable[str], key: str) -> Problems:
-    """Yield errors for settings that one of the programs does not have."""
-    for program, name in itertools.product(programs, names):
-        try:
-            # The simulator adds the TCP transport and the ring, if the product has them.
-            is_added = program is OWN_AGENT and (name in TCP_TYPES or name in DSKIT_TYPES)
-            if program.definition and not is_added:
-                program.definition.setting(name)
-        except UsageError as error:
-            yield Problem(f"{key}.{name}", str(error))
-
-
-def pool_problems(cluster: ScenarioCluster, programs: Sequence[Program], on: str) -> Problems:
-    """Yield errors for programs that cannot share a pool, or cannot take its settings."""
-    pools = {one.launcher.pool: one.title for one in programs if one.launcher}
-    if len(pools) > 1:
-        one, other = list(pools.values())[:2]
-        yield Problem("cluster.kind", f"{one} and {other} do not accept each other as members")
-    for word in ("labels", "encrypt", "raft"):
-        if getattr(cluster, word):
-            yield from unsupported(programs, word, f"cluster.{word}")
-    products = list(dict.fromkeys(one.definition for one in programs if one.definition))
-    if cluster.raft and len(products) > 1:
-        one, other = (product.title for product in products[:2])
-        yield Problem("cluster.raft", f"{one} and {other} cannot share a Raft cluster")
-    if cluster.has_clients and not capabilities(on).is_simulated:
-        for program in programs:
-            if program.definition and not program.definition.clients_gossip:
-                yield Problem("cluster.servers", no_clients(program.title))
-            elif "clients" not in program.features:
-                text = f"clients of {program.title} are not supported on {on}"
-                yield Problem("cluster.servers", f"{text}; use sim, or hosts with Consul")
-    yield from setting_name_problems(programs, cluster.overrides, "cluster.overrides")
-    for product in products:
-        is_follower = OWN_AGENT.definition in products and product is not OWN_AGENT.definition
-        if is_follower and len(product.profiles) > 1:
-            try:
-                product.check_profile(cluster.profile)
-            except UsageError as error:
-                yield Problem("cluster.profile", str(error))
-            if cluster.scale != 1:
-                text = f"must be 1 with {product.title}, got {cluster.scale:g}"
-                yield Problem("cluster.scale", text)

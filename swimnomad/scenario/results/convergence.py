@@ -73,7 +73,7 @@ def membership_changes(facts: Facts, now: float) -> list[MembershipChange]:
 
 def member_faults(facts: Facts) -> Iterator[Fault]:
     """Yield the faults, except for those that affect only Nomad's clients."""
-    clients = facts.clients.lives.keys()
+    clients = facts.nodes.clients.keys()
     for fault in facts.faults.all:
         if not fault.nodes or not clients >= set(fault.nodes):
             yield fault

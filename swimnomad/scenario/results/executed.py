@@ -12,13 +12,11 @@ from swimnomad.base.prose import (
     some_names,
     times,
 )
-from swimnomad.products.catalog import product_named
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.expect.messages import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault
-from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -26,13 +24,12 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.settings import changed_settings
 from swimnomad.scenario.spec.units import show_seconds, write_share
-from swimnomad.scenario.steps.base.check import CheckKind
-from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep
+lazy from swimnomad.products.catalog import product_named
 
 PHRASES_MAX = 5
 ENDINGS = (HealStep, ResumeStep)
@@ -82,16 +79,14 @@ class ObservedRun(NamedTuple):
     is_over: bool
     """False while the run continues, as in the lab."""
     has_failed_step: bool
-    leaderless_causes: Mapping[str, OutageCause]
-    """The cause for each region that has no leader now."""
 
-    def checks(self, kind: type[CheckKind]) -> list[CheckResult]:
-        """Return the results of the checks of this type."""
-        return [check for check in self.result.checks if check.name == word_of(kind)]
+    def checks(self, word: str) -> list[CheckResult]:
+        """Return the results of the checks with this name."""
+        return [check for check in self.result.checks if check.name == word]
 
-    def has_passed(self, kind: type[CheckKind]) -> bool:
-        """Return whether there are checks of this type, and all of them passed."""
-        checks = self.checks(kind)
+    def has_passed(self, word: str) -> bool:
+        """Return whether there are checks with this name, and all of them passed."""
+        checks = self.checks(word)
         return bool(checks) and all(check.passed for check in checks)
 
     def if_sampled(self, aspect: Aspect, text: str) -> str:

@@ -6,11 +6,12 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.convergence import convergence_of
 from swimnomad.scenario.results.deliveries import event_deliveries, event_spread, tag_spread
-from swimnomad.scenario.results.outages import with_availability
 from swimnomad.scenario.results.queues import deepest_queue, queue_growth, queue_results
-from swimnomad.scenario.results.reporter import reporters
+from swimnomad.scenario.results.reporter import Reporter
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of, with_figures
+from swimnomad.scenario.results.traffic import mtu_traffic
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.settings import changed_settings, profile_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 
 
@@ -18,17 +19,14 @@ def figures_of(
     scenario: Scenario,
     facts: Facts,
     checks: Sequence[CheckResult],
+    reporters: Sequence[Reporter],
     *,
     on: str,
     seed: int,
     now: float,
 ) -> Result:
     """Return the result so far, without its summary or anything that requires asking the nodes."""
-    calls, app, convergence = (
-        facts.failures.close_calls,
-        facts.apps.traffic,
-        convergence_of(facts, now),
-    )
+    calls, convergence = facts.failures.close_calls, convergence_of(facts, now)
     events, queues = event_deliveries(facts, scenario.cluster), queue_results(facts)
     replays = [one.replayed for one in events if one.replayed is not None]
     warnings = facts.messages.warnings.most_common()
@@ -54,11 +52,7 @@ def figures_of(
         flaps=facts.flaps.count,
         flap_episodes=tuple(facts.flaps.episodes),
         warnings=dict(warnings) if capabilities(on).runs_protocol else None,
-        app_errors=tuple(facts.apps.errors),
-        app_messages=app.messages if app else None,
-        app_bytes=app.bytes if app else None,
-        logged_errors=facts.apps.logged if app else None,
-        first_logged_error=facts.apps.first_logged,
+        app_errors=tuple(facts.user_errors.all),
         has_membership=facts.lists.has_membership,
         event_spread=event_spread(scenario, facts, events),
         failure_spread=_failure_spread(facts),
@@ -78,10 +72,14 @@ def figures_of(
         leave_failure_events=sum(facts.leaves.mistaken.values()),
         ineffective_steps=tuple(facts.steps.ineffective.values()),
         leaves_taken_for_crashes=facts.leaves.fraction_mistaken,
-    )
-    result = with_availability(result.with_checks(*checks), scenario, facts, now)
-    figures = (one.figures(scenario, facts, result, now) for one in reporters(facts.features))
-    return with_figures(result, *figures)
+        all_down_s=round(facts.nodes.all_down_time(now), 6) or None,
+        failed_members=len(facts.lists.tables.failed_members()),
+        mtu=mtu_traffic(scenario.network, facts),
+        settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
+        product=scenario.cluster.product or None,
+        profile=profile_of(scenario.cluster) if facts.lists.has_membership else None,
+    ).with_checks(*checks)
+    return with_figures(result, *(reporter.figures(result) for reporter in reporters))
 
 
 def _failure_spread(facts: Facts) -> Spread | None:

@@ -1,8 +1,9 @@
 """How a number in a result is declared as a figure, so that all tools can show it."""
 
+from collections.abc import Iterator, Sequence
 from enum import Enum
 from functools import cache
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.spec.features import declared
@@ -70,6 +71,28 @@ class Figures(Value, frozen=True):
     def kept_quorum(self) -> bool | None:
         """Whether the cluster could serve requests to the end; None if it has no quorum to keep."""
         return None
+
+    @property
+    def was_unavailable(self) -> bool:
+        """Whether the cluster could not serve requests for a notable time."""
+        return False
+
+    def traceback(self) -> list[str]:
+        """Return the lines of an exception that did not fail the run, but is worth showing."""
+        return []
+
+    def in_brief(self) -> Iterator[str]:
+        """Yield the main figures as short phrases, for the line of one seed among many."""
+        yield from ()
+
+    def details(self) -> Iterator[str]:
+        """Yield the lines that `--verbose` adds."""
+        yield from ()
+
+    @classmethod
+    def describe_runs(cls, runs: Sequence[tuple[int, Self]]) -> Iterator[str]:
+        """Yield sentences on many runs, given the seed and the fields of each."""
+        yield from ()
 
 
 @cache

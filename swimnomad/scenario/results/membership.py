@@ -13,7 +13,6 @@ from swimnomad.scenario.expect.flap_text import (
     only_faulty_nodes_flapped,
 )
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
-from swimnomad.scenario.expect.servers import PeersCheck
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, PAUSE
 from swimnomad.scenario.facts.flaps import Flap
@@ -26,9 +25,10 @@ from swimnomad.scenario.results.convergence import (
 )
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep
 
 STOPPED_NODES_MAX = 100
@@ -168,8 +168,8 @@ def symptoms(run: ObservedRun) -> Clauses:
         elif result.close_calls != 1:
             who = f"{result.close_calls:,} suspicions were refuted, the closest by {call.member}"
         yield Topic.CLOSE_CALLS, f"{who} with {show_seconds(call.left_s)} to spare"
-    if run.has_passed(HealthScoreCheck):
-        yield Topic.HEALTH, run.checks(HealthScoreCheck)[-1].measured
+    if run.has_passed(word_of(HealthScoreCheck)):
+        yield Topic.HEALTH, run.checks(word_of(HealthScoreCheck))[-1].measured
     # Flaps and close calls already imply refutations.
     warnings = [_warning(run, kind) for kind in result.warnings or () if kind != "refutation"]
     if warnings:
@@ -334,7 +334,7 @@ def _final_statuses(run: ObservedRun) -> Clauses:
     if agreed:
         were_replaced = facts.nodes.successors.keys() >= set(gone)
         topic = Topic.REMOVED if were_replaced else Topic.END_STATE
-        raft = ", and the Raft peers match" if run.has_passed(PeersCheck) else ""
+        raft = ", and the Raft peers match" if run.has_passed("peers") else ""
         if partly_known:
             yield topic, f"peers {listed(agreed)}{raft}, but {_unaware(run, partly_known)}"
         else:
@@ -402,3 +402,9 @@ def _members(run: ObservedRun, names: Sequence[str]) -> str:
 def _count_of(count: int, total: int, noun: str) -> str:
     """Return `3 peers`, or `all 4 peers` if that is the total."""
     return all_of(count, noun) if count == total else plural(count, noun)
+
+
+def all_down(run: ObservedRun) -> Clauses:
+    """Say for how long no node was running, unless a time without a leader includes that."""
+    if run.result.all_down_s and not runs_raft(run.scenario.cluster, run.result.backend):
+        yield Topic.ALL_DOWN, f"no node was running for {show_seconds(run.result.all_down_s)}"

@@ -15,14 +15,14 @@ from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import OutsideReport
-from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckResult, Outcome, Unobserved
 from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.scenario.facts.nomad_clients import ClientDown
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH
 from swimnomad.scenario.facts.steps import IneffectiveStep
+from swimnomad.scenario.facts.user_errors import AppError
 from swimnomad.scenario.results.check_text import check_lines
+from swimnomad.scenario.results.field_order import in_order
 from swimnomad.scenario.results.flat_names import FlatNames
 from swimnomad.scenario.results.measures import Figure, Figures, Quantity, all_figures
 from swimnomad.scenario.spec.features import FEATURES, feature_of
@@ -83,58 +83,6 @@ class Load(Value, frozen=True):
     connections: float | None = None
     cross_zone_bytes: float | None = None
     cpu: float | None = None
-
-
-class WriteOutage(Value, frozen=True):
-    """A time without a successful write for the clients of one `write` step.
-
-    Attributes:
-        step: The step's position in the file.
-        source: The step's `from`, such as a zone; null without one.
-        is_lower_bound: Whether the clients stopped during the outage, or another step delayed them.
-        reason: What hindered the writes; null if the outage was brief or no cause was observed.
-        lost_quorum: Whether the reason is that too few voters were available.
-    """
-
-    step: str
-    source: str | None
-    outage_s: float
-    start_s: float
-    is_lower_bound: bool
-    reason: str | None = None
-    lost_quorum: bool = False
-
-
-class LeaderlessPeriod(Value, frozen=True):
-    """A time in which a region had no leader. It is a lower bound if it lasted until the end."""
-
-    region: str
-    start_s: float
-    length_s: float
-    is_lower_bound: bool
-
-
-class FaultCost(Value, frozen=True):
-    """What one fault of a drill cost, until the next fault. Null means not observed.
-
-    Attributes:
-        detection_s: Seconds from its start until all peers had marked its nodes failed or left.
-        recovery_s: Seconds from its end until membership had converged and, with Raft, all servers
-            followed a leader that had the earlier voters.
-        leaderless_s: The longest time without a leader.
-        voters_lost: The servers that were demoted or removed, even if only for a while.
-        write_outage_s: The longest time from a write request until any write succeeded.
-    """
-
-    fault: str
-    nodes: tuple[str, ...]
-    detection_s: float | None
-    recovery_s: float | None
-    leader_before: str | None = None
-    leader_after: str | None = None
-    leaderless_s: float | None = None
-    voters_lost: tuple[str, ...] | None = None
-    write_outage_s: float | None = None
 
 
 class MtuTraffic(Value, frozen=True):
@@ -240,36 +188,15 @@ class Result(FlatNames, frozen=True):
         flaps: The number of `flap_episodes` that are not across a partition.
         warnings: The number of agent warnings by kind; null on the model.
         summary: The `headline`, the `facts` and the `notes`, as sentences.
-        leader_changes: Elections after each region's first; null without Raft.
-        leaderless_s: The longest time that a region had no leader after its first election, or the
-            length of the run if none was elected; null without Raft.
-        write_outage_s: The longest of the `write_outages`; null if no client wrote.
         failed_members: Members that a running node lists as failed at the end.
         mtu: One entry for each MTU in the `network` section.
         skipped: Null without `skip-idle`, unless the run skipped a long wait at its end.
         settings: Every setting that differs from the product's default, under the product's name
             for it; null without a product.
-        clients_down: Nomad clients that were marked down at least once; null without clients.
-        running_clients_down: Those among them that were running or paused at that time.
-        client_down_periods: Every such period, in order of its start.
         app_errors: The exceptions in the user's code that fail the run, in order.
-        logged_errors: The number of other exceptions that it logged; null unless it was simulated.
-        first_logged_error: The first of those, if any.
-        app_messages: UDP packets and TCP connections from the sockets of the `app` to other nodes,
-            which `messages` does not include; null without an `app`, as is `app_bytes`.
         headline: One sentence with the worst thing that happened.
         facts: Further findings, by label.
         notes: Sentences on what was run and assumed.
-        fault_costs: In a drill, what each fault cost.
-        lost_data: Whether a check found a lost or duplicated write, or a stale read.
-        recovered: Whether the run ended with a leader in each region, and with writes succeeding.
-            Null without Raft.
-        lost_quorum: Whether too few voters were the cause of an outage; null without Raft.
-        write_outage_count: The number of write outages of at least a second; null if no client
-            wrote, as is `write_outage_total_s`. Overlapping ones count once.
-        write_outage_total_s: The sum of their lengths.
-        write_outage_is_lower_bound: Whether the end of one of them was not observed.
-        leaderless_is_lower_bound: Whether a region had no leader when the run ended.
         has_membership: False if the nodes ran the user's code, and had no member lists.
         event_spread: The deliveries of user events, each timed from the sending of its own event;
             null without any.
@@ -279,9 +206,6 @@ class Result(FlatNames, frozen=True):
         unobserved: The periods in which running agents could not be observed.
         product: The product whose settings the nodes had, such as `consul`; null without one.
         profile: The nodes' timing profile; null if they ran the user's own protocol, or none.
-        notable_write_outages: Every write outage of at least a second, in order of its start.
-            `write_outages` has the longest of each step, however short.
-        leaderless_periods: Every time without a leader after a region's first election.
         user_events: One entry for each name of a user event.
         dropped_messages: The incoming messages that nodes discarded, by reason; null unless the
             nodes were simulated one by one.
@@ -333,30 +257,6 @@ class Result(FlatNames, frozen=True):
     flap_episodes: tuple[Flap, ...] = ()
     warnings: dict[str, int] | None = None
     summary: tuple[str, ...] = ()
-    leader_changes: Annotated[
-        int | None, Figure("leader changes", Quantity.COUNT, "elections after the first")
-    ] = None
-    leaderless_s: Annotated[
-        float | None,
-        Figure(
-            "longest without a leader",
-            Quantity.PERIOD,
-            "the longest time without a leader",
-            heading="leaderless",
-            lower_bound="leaderless_is_lower_bound",
-        ),
-    ] = None
-    write_outage_s: Annotated[
-        float | None,
-        Figure(
-            "longest write outage",
-            Quantity.PERIOD,
-            "the longest time without a successful write",
-            heading="write outage",
-            lower_bound="write_outage_is_lower_bound",
-        ),
-    ] = None
-    write_outages: tuple[WriteOutage, ...] = ()
     failed_members: Annotated[
         int | None,
         Figure(
@@ -369,51 +269,10 @@ class Result(FlatNames, frozen=True):
     mtu: tuple[MtuTraffic, ...] = ()
     skipped: SkippedTime | None = None
     settings: dict[str, str] | None = None
-    clients_down: int | None = None
-    running_clients_down: Annotated[
-        int | None,
-        Figure(
-            "running clients marked down",
-            Quantity.COUNT,
-            "Nomad clients that were marked down while they were running",
-            heading="clients down",
-        ),
-    ] = None
-    client_down_periods: tuple[ClientDown, ...] = ()
     app_errors: tuple[AppError, ...] = ()
     headline: str = ""
     facts: dict[str, str] | None = None
     notes: tuple[str, ...] = ()
-    fault_costs: tuple[FaultCost, ...] = ()
-    app_messages: int | None = None
-    app_bytes: int | None = None
-    logged_errors: int | None = None
-    first_logged_error: AppError | None = None
-    lost_data: bool = False
-    recovered: bool | None = None
-    lost_quorum: bool | None = None
-    write_outage_count: Annotated[
-        int | None,
-        Figure(
-            "write outages",
-            Quantity.COUNT,
-            "periods of at least a second without a successful write",
-            heading="outages",
-            column="write_outages",
-        ),
-    ] = None
-    write_outage_total_s: Annotated[
-        float | None,
-        Figure(
-            "write outages in total",
-            Quantity.TOTAL,
-            "the sum of the periods of at least a second without a successful write",
-            heading="outage total",
-            lower_bound="write_outage_is_lower_bound",
-        ),
-    ] = None
-    write_outage_is_lower_bound: bool = False
-    leaderless_is_lower_bound: bool = False
     has_membership: bool = True
     event_spread: Spread | None = None
     failure_spread: Spread | None = None
@@ -422,8 +281,6 @@ class Result(FlatNames, frozen=True):
     unobserved: tuple[Unobserved, ...] = ()
     product: str | None = None
     profile: str | None = None
-    notable_write_outages: tuple[WriteOutage, ...] = ()
-    leaderless_periods: tuple[LeaderlessPeriod, ...] = ()
     user_events: tuple[EventDelivery, ...] = ()
     events_lost: Annotated[
         int | None,
@@ -474,7 +331,7 @@ class Result(FlatNames, frozen=True):
     ] = None
     ineffective_steps: tuple[IneffectiveStep, ...] = ()
     _of_features: tuple[Figures, ...] = ()
-    """The fields of the features, where they differ from their defaults."""
+    """The fields of the features, where they differ from their defaults. See `flat_fields`."""
 
     def of[Fields: Figures](self, kind: type[Fields]) -> Fields:
         """Return the fields that one feature adds. They can also be read as attributes."""
@@ -498,7 +355,7 @@ class Result(FlatNames, frozen=True):
         return replace(self, checks=checks, passed=not outcomes, unknown=outcomes == {"unknown"})
 
     def to_json(self) -> builtins.bytes:
-        """Encode the result as JSON, with the fields in declaration order."""
+        """Encode the result as one JSON object, which also has the fields of the features."""
         return msgspec.json.encode(flat_fields(self))
 
     def assert_passed(self) -> None:
@@ -514,6 +371,12 @@ class Result(FlatNames, frozen=True):
             lines = [f"{self.scenario} {status} on {self.backend} with seed {self.seed}"]
             lines += (line for check in failed for line in check_lines(check))
             raise AssertionError("\n".join(map(printable, lines)))
+
+
+def figure_of(result: Result, field: str) -> float | None:
+    """Return a number or a flag of a feature; None if there is no such feature or value."""
+    value: float | None = getattr(result, field, None)
+    return value
 
 
 def figures_in(result: Result) -> tuple[Figures, ...]:
@@ -538,7 +401,7 @@ def flat_fields(result: Result) -> dict[str, Any]:
     del fields["_of_features"]
     for kind in all_figures():
         fields |= msgspec.to_builtins(result.of(kind))
-    return fields
+    return in_order(fields)
 
 
 def result_of(fields: Mapping[str, object]) -> Result:
@@ -554,12 +417,13 @@ def result_of(fields: Mapping[str, object]) -> Result:
 @cache
 def declared_figures() -> Mapping[str, Figure]:
     """Return the figures of a result, by field."""
-    return {
+    figures = {
         field: declaration
         for kind in (Result, *all_figures())
         for field, hint in get_type_hints(kind, include_extras=True).items()
         for declaration in getattr(hint, "__metadata__", ())
     }
+    return in_order(figures)
 
 
 def detection_of(counts: Mapping[float, int]) -> Detection:

@@ -5,48 +5,35 @@ writer yields clauses with their topics, and `topics.py` alone decides where the
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 from swimnomad.base.prose import plural, times
 from swimnomad.base.texts import printable
-from swimnomad.scenario.expect.nodes import InvariantsCheck
-from swimnomad.scenario.expect.programs import FinishedCheck
-from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesCheck
 from swimnomad.scenario.facts.steps import IneffectiveStep
 from swimnomad.scenario.results import (
-    application,
-    availability,
     deliveries,
     membership,
     queues,
     traffic,
 )
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
-from swimnomad.scenario.results.reporter import reporters
+from swimnomad.scenario.results.reporter import Reporter, Writer
 from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.scenario.steps.base.keywords import word_of
-lazy from swimnomad.scenario.results import clients_down, costs
-lazy from swimnomad.scenario.results.costs import cost_facts
 
 HEADLINE_CLAUSES = 2
 INEFFECTIVE_SHOWN_MAX = 3
-SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)
-"""Checks whose failure is worse than any outage."""
 WRITERS = (
-    application.tests,
-    availability.all_down,
-    availability.writes,
-    availability.leaders,
-    availability.causes,
+    membership.all_down,
     deliveries.user_events,
     deliveries.queries,
     deliveries.tags,
-    availability.mtu_drops,
+    traffic.mtu_drops,
     membership.flaps,
     membership.leaves,
     membership.crashes,
@@ -59,15 +46,15 @@ WRITERS = (
 )
 
 
-def summarize(run: ObservedRun) -> Result:
+def summarize(run: ObservedRun, reporters: Sequence[Reporter]) -> Result:
     """Return the run's result with its summary."""
-    writers = (_errors, *_writers(run), application.logged_errors)
+    writers = (_errors, *_writers(run, reporters))
     clauses = [(topic, printable(text)) for write in writers for topic, text in write(run)]
     reading_order = list(LABELS)
     clauses.sort(key=lambda clause: reading_order.index(clause[0]))
     most_important = sorted(clauses, key=lambda clause: clause[0])[:HEADLINE_CLAUSES]
     # Next to an outage that has not ended, a minor finding would read as its cause.
-    if run.result.fault_costs or most_important[0][0] is Topic.NO_LEADER:
+    if Topic.COST in dict(clauses) or most_important[0][0] is Topic.NO_LEADER:
         most_important[1:] = [
             clause for clause in most_important[1:] if clause[0] <= Topic.DIVERGED
         ]
@@ -80,27 +67,22 @@ def summarize(run: ObservedRun) -> Result:
         else:
             by_label.setdefault(LABELS[topic], []).append(text)
     headline = _sentence(headline_texts, run)
-    facts = {}
-    if run.result.fault_costs:
-        facts = cost_facts(run.result.fault_costs)
-    cost_lines = [f"{label}: {text}." for label, text in facts.items()]
-    summary = (headline, *cost_lines, *(_sentence(texts, run) for texts in by_label.values()))
+    facts = {label: text for one in reporters for label, text in one.rows(run).items()}
+    rows = [f"{label}: {text}." for label, text in facts.items()]
+    summary = (headline, *rows, *(_sentence(texts, run) for texts in by_label.values()))
     facts |= {label: _fact(label, texts) for label, texts in by_label.items()}
     result = replace(run.result, summary=summary, headline=headline, facts=facts, notes=())
-    return with_notes(result, *_notes(run))
+    return with_notes(result, *_notes(run, reporters))
 
 
-def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
+def _writers(run: ObservedRun, reporters: Sequence[Reporter]) -> Sequence[Writer]:
     if run.result.app_errors:  # The crash of its node would only distract.
         return ()
-    if not run.facts.lists.has_membership:
-        return (application.tests, application.traffic)
-    if run.result.fault_costs:
-        return costs.WRITERS
-    of_features = [one.clauses for one in reporters(run.facts.features)]
-    if run.facts.clients.lives:
-        return (*of_features, clients_down.heartbeats, *WRITERS)
-    return (*of_features, *WRITERS)
+    for reporter in reporters:
+        others = [one for one in reporters if one is not reporter]
+        if (writers := reporter.writers_instead(others)) is not None:
+            return writers
+    return (*(reporter.clauses for reporter in reporters), *WRITERS)
 
 
 def with_notes(result: Result, *notes: str) -> Result:
@@ -133,8 +115,9 @@ def _errors(run: ObservedRun) -> Clauses:
         yield Topic.ERROR, f"a step failed{ending}"
     if any(check.name == SHORTENED_FAULT for check in run.result.checks):
         yield Topic.ERROR, "a fault started too late to last as long as the file says"
-    for kind in SAFETY_CHECKS:
-        if any(check.outcome == "failed" for check in run.checks(kind)):
+    kinds = dict.fromkeys(type(one.args) for one in run.scenario.expect if one.args.IS_SAFETY)
+    for kind in kinds:
+        if any(check.outcome == "failed" for check in run.checks(word_of(kind))):
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"
 
 
@@ -159,7 +142,7 @@ def _ineffective_note(steps: Sequence[IneffectiveStep]) -> str:
     return " ".join(sentences)
 
 
-def _notes(run: ObservedRun) -> Iterator[str]:
+def _notes(run: ObservedRun, reporters: Sequence[Reporter]) -> Iterator[str]:
     yield printable(describe_steps(run))
     if steps := run.result.ineffective_steps:
         yield printable(_ineffective_note(steps))
@@ -167,23 +150,9 @@ def _notes(run: ObservedRun) -> Iterator[str]:
         yield _late_note(run.result.late_steps)
     if periods := [period.text for period in run.result.unobserved]:
         yield printable(f"Changes may have been missed: {some(periods, '; ')}.")
-    yield from availability.notes(run)
-    if run.facts.clients.lives and run.result.leader_changes:
-        ttl = show_seconds(run.scenario.cluster.agent_values["failover_heartbeat_ttl"])
-        wait = f"failover_heartbeat_ttl ({ttl})"
-        yield f"A new leader waits {wait} for each client's first heartbeat."
+    for reporter in reporters:
+        yield from reporter.notes(run)
     yield from run.scenario.notes
     if ready := run.facts.faults.origin - run.scenario.settle:
         yield f"The cluster was ready at {show_seconds(ready)}; `at` counts from then."
-    if not (run.facts.lists.has_membership or run.result.app_errors or run.checks(FinishedCheck)):
-        yield (
-            "No node called join(). To check the application's own membership, set app-members."
-            if run.scenario.cluster.app
-            else "No member list was read. If the program has one, set `members`."
-        )
-    yield from map(printable, run.facts.apps.notes)
-    for name, count in run.facts.apps.exits.items():
-        yield printable(f"The program on {name} exited by itself {plural(count, 'time')}.")
     yield from traffic.notes(run)
-    if run.facts.apps.has_own_timings:
-        yield "Members used the timings given to join(), which time limits do not reflect."

@@ -15,7 +15,7 @@ from swimnomad.scenario.expect.flap_text import flap_rows
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.check_text import CHECK_STATUS, INDENT, RUN_STATUS, check_lines
-from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
+from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result, figures_in
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -106,9 +106,7 @@ def _check_list(result: Result) -> Iterator[str]:
 def _traceback(result: Result) -> list[str]:
     if result.app_errors:
         return result.app_errors[0].traceback.splitlines()
-    if first := result.first_logged_error:
-        return ["The first exception that was logged:", *first.traceback.splitlines()]
-    return []
+    return [line for figures in figures_in(result) for line in figures.traceback()]
 
 
 def _flap_table(result: Result) -> Iterator[str]:
@@ -153,15 +151,8 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
 def _details(result: Result) -> Iterator[str]:
     counts = f"flaps: {result.flaps:,}, false positives: {result.false_positives:,}"
     yield counts if result.close_calls is None else f"{counts}, close calls: {result.close_calls:,}"
-    if result.leaderless_s is not None:
-        text = f"leader changes: {result.leader_changes:,}, "
-        text += f"longest leaderless: {show_seconds(result.leaderless_s)}"
-        if result.write_outage_s is not None:
-            text += f", longest write outage: {show_seconds(result.write_outage_s)}"
-        yield text
-    if result.clients_down is not None:
-        running = result.running_clients_down
-        yield f"clients marked down: {result.clients_down:,}, while running: {running:,}"
+    for figures in figures_in(result):
+        yield from figures.details()
     detection = result.detection
     if detection.p50_s is not None and detection.p99_s is not None and detection.max_s is not None:
         yield (
@@ -175,7 +166,5 @@ def _details(result: Result) -> Iterator[str]:
     if result.messages is not None:
         how = " (partly computed)" if result.skipped and result.skipped.jumps else ""
         yield f"sent: {result.messages} messages, {result.bytes} bytes{how}"
-    if result.app_messages:
-        yield f"app sent: {result.app_messages} packets and connections, {result.app_bytes} bytes"
     if result.journal_sha256:
         yield f"journal: sha256 {result.journal_sha256}"

@@ -113,3 +113,9 @@ LABELS: Mapping[Topic, str] = {
 
 Clause = tuple[Topic, str]
 Clauses = Iterator[Clause]
+
+ITEMS_MAX = 3
+"""Maximum number of regions, MTUs, or events and queries that are described."""
+
+NOTABLE_OUTAGE = 1.0
+"""Minimum length in seconds of a write outage that gets a cause and enters the headline."""

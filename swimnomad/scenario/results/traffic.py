@@ -2,12 +2,15 @@
 
 from collections.abc import Iterator
 
+from swimnomad.base.prose import plural
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.executed import ObservedRun
-from swimnomad.scenario.results.result import Load
-from swimnomad.scenario.results.topics import Clauses, Topic
+from swimnomad.scenario.results.result import Load, MtuTraffic
+from swimnomad.scenario.results.topics import ITEMS_MAX, Clauses, Topic
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.units import show_fraction, show_seconds
 
 CONNECTIONS_SHOWN_MIN = 0.1
@@ -64,7 +67,9 @@ def _load(run: ObservedRun) -> Load | None:
     result = run.result
     if run.facts.queues.has_load:
         return result.load
-    if run.steps or run.facts.apps.is_simulated:
+    if run.steps or (
+        run.scenario.cluster.runs_own_code and capabilities(result.backend).is_simulated
+    ):
         return None
     if result.load or not result.bytes or not run.now:
         return result.load
@@ -76,3 +81,34 @@ def _load(run: ObservedRun) -> Load | None:
 def _rounded(number: float) -> str:
     """Format a number with three significant digits, and without an exponent."""
     return f"{float(f'{number:.3g}'):,.12g}"
+
+
+def mtu_traffic(network: NetworkSpec, facts: Facts) -> tuple[MtuTraffic, ...]:
+    """Return the UDP packets on the links with each MTU."""
+    mtus = sorted({one.mtu for one in (network, *network.links) if one.mtu})
+    if facts.messages.mtu_counts is None:
+        return tuple(MtuTraffic(mtu) for mtu in mtus)
+    return tuple(
+        MtuTraffic(mtu, counts.packets, counts.largest, counts.dropped)
+        if (counts := facts.messages.mtu_counts.get(mtu))
+        else MtuTraffic(mtu, packets=0, dropped=0)
+        for mtu in mtus
+    )
+
+
+def mtu_drops(run: ObservedRun) -> Clauses:
+    """Describe what each MTU dropped."""
+    for traffic in run.result.mtu[:ITEMS_MAX]:
+        yield Topic.DELIVERY, _describe_mtu(traffic)
+
+
+def _describe_mtu(traffic: MtuTraffic) -> str:
+    """Describe what one MTU did to the UDP packets on its links."""
+    mtu = f"the MTU of {traffic.mtu_bytes:,} bytes"
+    if traffic.packets is None:
+        return f"packets that exceeded {mtu} are counted only on sim"
+    if not traffic.packets:
+        return f"{mtu} had no effect, since no UDP packet crossed its links"
+    dropped = f"{traffic.dropped:,}" if traffic.dropped else "none"
+    largest = f"the largest had {traffic.largest_packet_bytes:,} bytes with headers"
+    return f"{mtu} dropped {dropped} of {plural(traffic.packets, 'UDP packet')} ({largest})"

@@ -263,7 +263,7 @@ class Checker(CheckInputs):
             false_positives=facts.failures.false_positives,
             errors=facts.messages.error_count,
             violations=facts.messages.violation_count,
-            leader_changes=facts.leadership.changes,
+            of_features=facts.feature_counts(),
         )
         return Scene(facts, self._backend, self._scenario.cluster, start, before)
 

@@ -1,98 +1,24 @@
-"""Runs an `app` in a forked child, so that it leaves no state behind for the next run.
+"""Keeps the user's code from carrying state from one run into the next."""
 
-Programs need none of this, because each of their nodes is a process already.
-"""
+from collections.abc import Callable
 
-import os
-import pickle
-import signal
-import sys
-import warnings
-from collections.abc import Callable, Iterable
-from contextlib import redirect_stdout, suppress
-from importlib import import_module
-from typing import NoReturn
-
-import outcome
-
-from swimnomad.base.children import exit_text
-from swimnomad.errors import OperationError
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.sim.app.confinement import confine_thread, is_unconfined_allowed
-from swimnomad.sim.app.installation import is_installed
-
-CAN_ISOLATE = hasattr(os, "fork")
+from swimnomad.scenario.spec.features import variant_of
 
 
-def isolated[T](cluster: ScenarioCluster, run: Callable[[], T], *, preloads: bool = False) -> T:
-    """Return the result of a function that runs a cluster, which must be picklable.
+class Isolation:
+    """Runs a cluster in this process. A feature whose nodes leave state behind replaces this."""
 
-    Args:
-        cluster: The cluster.
-        run: The function.
-        preloads: Whether to import the installed packages that the run has needed, which speeds up
-            later runs. Only their top-level code ever runs in this process.
+    def run[T](self, cluster: ScenarioCluster, work: Callable[[], T], *, preloads: bool) -> T:
+        """Return the result of `work`; see `isolated`."""
+        return work()
 
-    Raises:
-        OperationError: If the application has crashed the interpreter.
+
+def isolated[T](cluster: ScenarioCluster, work: Callable[[], T], *, preloads: bool = False) -> T:
+    """Return the result of a function that runs a cluster. That result must be picklable.
+
+    With `preloads`, the packages that the run has needed stay imported, for later runs.
     """
-    if not (cluster.app and CAN_ISOLATE):
-        return run()
-    import_module("swimnomad.scenario.backends.sim.app_function").prepare_interpreter()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    reading, writing = os.pipe()
-    with warnings.catch_warnings():
-        # The other threads only draw the progress bar, or talk to a scheduler.
-        warnings.simplefilter("ignore", DeprecationWarning)
-        if (child := os.fork()) == 0:
-            _answer(run, writing)
-    os.close(writing)
-    try:
-        with open(reading, "rb") as pipe:
-            answer = pipe.read()
-    except BaseException:
-        os.kill(child, signal.SIGKILL)
-        raise
-    finally:
-        status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-    if not answer:
-        raise OperationError(f"the application {exit_text(status)}", may_have_happened=False)
-    ending, modules = pickle.loads(answer)
-    if preloads:
-        own_package = cluster.app.partition(":")[0].partition(".")[0]
-        _preload(name for name in modules if name.partition(".")[0] != own_package)
-    result: T = ending.unwrap()
-    return result
-
-
-def _answer(run: Callable[[], object], descriptor: int) -> NoReturn:
-    status = 1
-    try:
-        if not is_unconfined_allowed():
-            confine_thread()  # This child ends with the run, so its app needs no thread of its own.
-        before = set(sys.modules)
-        ending = outcome.capture(run)
-        modules = [
-            name
-            for name, module in list(sys.modules.items())
-            if name not in before and _is_library(name, module)
-        ]
-        with open(descriptor, "wb") as pipe:
-            pipe.write(pickle.dumps((ending, modules)))
-        status = 0
-    finally:
-        os._exit(status)
-
-
-def _is_library(name: str, module: object) -> bool:
-    """Return whether a module is not the user's. Ours may run from a checkout."""
-    return name.startswith("swimnomad.") or is_installed(str(getattr(module, "__file__", "")))
-
-
-def _preload(modules: Iterable[str]) -> None:
-    with redirect_stdout(sys.stderr), warnings.catch_warnings():
-        warnings.simplefilter("ignore")
-        for name in modules:
-            with suppress(Exception):  # It may need the application's settings.
-                import_module(name)
+    return variant_of(Isolation, "running", cluster.features)().run(
+        cluster, work, preloads=preloads
+    )

@@ -11,7 +11,6 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.history import DataLossFound
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.results import verdicts
@@ -145,8 +144,8 @@ class Judge:
 
     def _look(self, now: float) -> Judgement:
         judgement = self._evidence.evaluate(now)
-        if judgement.shows_lost_data:
-            self._stream.emit(DataLossFound(now))
+        if judgement.finding:
+            self._stream.emit(judgement.finding(now))
         return judgement
 
     def _plan(self, now: float, latest: float = math.inf) -> None:

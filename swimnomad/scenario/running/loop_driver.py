@@ -6,7 +6,7 @@ from typing import Protocol
 from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.nodes import NodesChosen
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.files.attaching import with_aliases
+from swimnomad.scenario.files.aliases import with_aliases
 from swimnomad.scenario.running.step_log import StepLog
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.step import TimedStep

@@ -1,13 +1,15 @@
 """Starts the cluster of a run, and waits for the conditions of `start: ready`."""
 
-from swimnomad.base.prose import listed, plural, some_names
+from collections.abc import Sequence
+
+from swimnomad.base.prose import listed, plural
 from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.events import ClusterReady
 from swimnomad.scenario.facts.lists import ConvergenceTracked
-from swimnomad.scenario.facts.nodes import AllStarted, ClusterDeclared
-from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
+from swimnomad.scenario.facts.nodes import AllStarted, ClientLifeChanged, ClusterDeclared
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
+from swimnomad.scenario.running.overseer import Overseer
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.units import show_seconds
@@ -21,7 +23,9 @@ INTERVAL = 0.5
 """Seconds between two evaluations."""
 
 
-async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None:
+async def start_cluster(
+    run: StepContext, scenario: Scenario, seed: int, overseers: Sequence[Overseer]
+) -> None:
     """Start the nodes and the faults of the network, and emit `ClusterReady`.
 
     Raises:
@@ -37,7 +41,7 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
         await run.limit_cpu(name)
     origin = scenario.settle
     if cluster.start == "ready":
-        await wait_until_ready(run, network)
+        await wait_until_ready(run, network, overseers)
         if not scenario.exact_timing:  # A script's times are those of its events.
             origin += backend.now
     run.stream.emit(ClusterReady(backend.now, origin))
@@ -70,15 +74,17 @@ def declare_cluster(
     stream.emit(ConvergenceTracked(0.0))
 
 
-async def wait_until_ready(run: StepContext, network: NetworkSpec) -> None:
-    """Wait for converged members, a leader, a vote for each server, and registered clients.
+async def wait_until_ready(
+    run: StepContext, network: NetworkSpec, overseers: Sequence[Overseer]
+) -> None:
+    """Wait for converged members, and for what the features need, such as a leader.
 
     Raises:
         OperationError: If that takes too long.
     """
     backend = run.backend
     limit = backend.now + STEP_TIMEOUT
-    while awaited := _awaited(run):
+    while awaited := _awaited(run, overseers):
         if backend.now >= limit:
             text = f"the cluster was not ready after {show_seconds(STEP_TIMEOUT)}"
             text += f": still waiting for {awaited}"
@@ -98,21 +104,12 @@ def _link_keys(network: NetworkSpec) -> list[str]:
     return [f"`network.{key}`" for key in keys]
 
 
-def _awaited(run: StepContext) -> str:
+def _awaited(run: StepContext, overseers: Sequence[Overseer]) -> str:
     """Return the first condition that is not met; empty if the cluster is ready."""
     facts = run.facts
-    if facts.apps.errors:  # The run reports it, and waiting would hide it.
+    if facts.user_errors.all:  # The run reports it, and waiting would hide it.
         return ""
     has_lists = facts.lists.has_membership or run.cluster.declares_members
     if has_lists and facts.lists.converged_since is None:
         return "membership to converge"
-    voters = facts.nodes.running_servers if runs_raft(run.cluster, run.backend.name) else []
-    for servers in facts.nodes.groups(voters):
-        views = {name: facts.raft.views[name] for name in servers if name in facts.raft.views}
-        leaders = {views[name].leader if name in views else None for name in servers}
-        if len(leaders) > 1 or not leaders <= set(servers):
-            return "all servers to agree on a leader"
-        for view in views.values():
-            if others := [name for name in servers if name not in view.voters]:
-                return f"{some_names(others)} to get a vote"
-    return "" if facts.clients.are_settled else "the clients to register"
+    return next(filter(None, (overseer.awaited() for overseer in overseers)), "")

@@ -3,19 +3,13 @@
 import math
 from contextlib import suppress
 
-from msgspec.structs import replace
-
-from swimnomad.scenario.facts.events import CheckDecided
-from swimnomad.scenario.results.app_failures import APP_PASSED, app_checks
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import final_result
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.settling import Settling
 from swimnomad.scenario.running.step_log import StepFailed
-from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend
-lazy from swimnomad.sim.app.turns import AWAIT_SECONDS
 
 
 class Player:
@@ -23,11 +17,12 @@ class Player:
 
     Args:
         run: The run, which has not been opened.
-        stops_without_quorum: Whether to end, with the checks undecided, once the quorum is lost.
+        stops_if_hopeless: Whether to end, with the checks undecided, once an overseer sees no
+            hope, as after the loss of a quorum.
     """
 
-    def __init__(self, run: Run[Backend], *, stops_without_quorum: bool = False) -> None:
-        self._run, self._stops_without_quorum = run, stops_without_quorum
+    def __init__(self, run: Run[Backend], *, stops_if_hopeless: bool = False) -> None:
+        self._run, self._stops_if_hopeless = run, stops_if_hopeless
         self._scenario, self._loop, self._checker = run.scenario, run.loop, run.checker
         self._backend, self._facts, self._stream = run.backend, run.facts, run.stream
         self._is_strict = not run.scenario.exact_timing
@@ -51,17 +46,15 @@ class Player:
                 with suppress(StepFailed):
                     await self._wait_for_checks()
             with suppress(StepFailed):
-                await wait_for_crashed_tasks(run)
-            if app_checks(self._scenario, self._facts, run.seed) == [APP_PASSED]:
-                self._stream.emit(CheckDecided(self._backend.now, APP_PASSED))
+                await run.wind_down()
+            for overseer in run.overseers:
+                overseer.conclude(run.scenario)
             if not self._must_stop():
                 has_begun = bool(run.log.executed or not self._scenario.steps)
                 is_set_up = has_begun or not self._is_strict or not run.log.failures
                 await self._backend.take_samples()
                 await self._checker.finish(run.rest(), run.remedy, is_set_up=is_set_up)
-            result = await final_result(run)
-            # A run that stops there has had no time to recover.
-            return replace(result, recovered=None) if self._has_lost_quorum() else result
+            return await final_result(run, "abandoned" if self._is_abandoned() else "over")
         finally:
             await run.close()
 
@@ -100,10 +93,10 @@ class Player:
         loop.wake()
 
     def _must_stop(self) -> bool:
-        return self._has_lost_quorum() or (self._is_strict and bool(self._facts.apps.errors))
+        return self._is_abandoned() or (self._is_strict and bool(self._facts.user_errors.all))
 
-    def _has_lost_quorum(self) -> bool:
-        return self._stops_without_quorum and self._facts.raft.lost_quorum
+    def _is_abandoned(self) -> bool:
+        return self._stops_if_hopeless and any(one.is_hopeless for one in self._run.overseers)
 
     async def _wait_for_end(self) -> None:
         """After the last step, wait until its effects can be judged."""
@@ -127,17 +120,3 @@ class Player:
         if undecided := self._checker.undecided():
             self._stream.on_progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         await self._loop.wait_until(math.inf, lambda: not self._checker.undecided())
-
-
-async def wait_for_crashed_tasks(run: Run[Backend]) -> None:
-    """Continue until each task that has raised an exception is awaited, or fails the run."""
-    apps, backend = run.facts.apps, run.backend
-    if not apps.is_simulated:
-        return
-    waiting, limit = dict(apps.crashed_tasks), backend.now + AWAIT_SECONDS
-    while not apps.errors and waiting.items() & apps.crashed_tasks.items():
-        if backend.now > limit:  # Its node is paused, or has a slow clock.
-            break
-        await run.wait_until(backend.now + POLL)
-    for event in apps.abandoned_tasks(backend.now):
-        run.stream.emit(event)

@@ -6,13 +6,10 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import NamedTuple
 
-from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.result import Result
-from swimnomad.sim.app.net.messages import Connect, SendPacket, Write
-from swimnomad.sim.app.turns import Exit, Log
 
 USUAL_CAUSES = (
     "Usual causes: a random generator or an ID that is made at import time or in C code, such as "
@@ -25,7 +22,6 @@ SHOWN_BEFORE, SHOWN_AFTER = 30, 40
 """Characters that are shown around the first one that differs."""
 _INCIDENTAL = re.compile(rb"(?<=/swimnomad-)\w{8}|(?<= at 0x)[0-9a-fA-F]+")
 """The name of the data directory, and memory addresses, which differ without consequences."""
-_TLS_RECORD = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 
 
 class Action(NamedTuple):
@@ -48,23 +44,8 @@ class Trace:
 
     actions: list[Action] = field(default_factory=list)
 
-    def add(self, time: float, node: str, effect: Value) -> None:
-        """Record an effect, if it can be seen from outside its process."""
-        match effect:
-            case Write(data=data) if _TLS_RECORD.match(data):  # OpenSSL does not follow the seed.
-                verb, content = SENT_TCP, b"(TLS)"
-            case Write(data=data):
-                verb, content = SENT_TCP, data
-            case SendPacket(data=data):
-                verb, content = SENT_UDP, data
-            case Connect(to=to):
-                verb, content = CONNECTED, str(to).encode()
-            case Log(text=text):
-                verb, content = LOGGED, text.encode(errors="replace")
-            case Exit(status):
-                verb, content = "exited with", str(status).encode()
-            case _:
-                return
+    def add(self, time: float, node: str, verb: str, content: bytes) -> None:
+        """Record an action of a node's process."""
         content = _INCIDENTAL.sub(b"", content)
         self.actions.append(Action(time, node, verb, content[:KEPT_BYTES], zlib.crc32(content)))
 

@@ -1,25 +1,21 @@
-"""Executes a `rollout` step as a series of plain steps, and measures the outage that it causes."""
+"""Executes a `rollout` step as a series of plain steps."""
 
 import math
-import random
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
-from swimnomad.scenario.facts.history import Workload, WorkloadEnded, WorkloadStarted
 from swimnomad.scenario.running.loop_driver import StepRunner
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.backend import RaftAccess, ability
-from swimnomad.scenario.steps.base.clients import Clients
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
-from swimnomad.scenario.steps.base.step_context import StepContext, leading
+from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import GracefulLeaveStep, KillStep, ReplaceStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 
 INTERVAL = 0.5
-"""Seconds between two readiness checks, and between two writes through one server."""
+"""Seconds between two readiness checks."""
 
 
 class RolloutDriver:
@@ -31,7 +27,6 @@ class RolloutDriver:
         self._runner, self._run, self._args = runner, run, args
         self._label, self._place = label, place
         self._backend, self._facts = run.backend, run.facts
-        self._is_writing = False
 
     async def roll_out(self, names: Sequence[str]) -> None:
         """Restart the nodes, and wait for the cluster to recover.
@@ -40,15 +35,9 @@ class RolloutDriver:
             OperationError: If a batch does not become ready.
         """
         args = self._args
-        position = await self._start_writing() if self._run.cluster.raft else None
-        try:
-            for first in range(0, len(names), args.batch):
-                await self._replace(tuple(names[first : first + args.batch]))
-            await self._wait_for(self._has_recovered, args.timeout)
-        finally:
-            if position is not None:
-                self._is_writing = False
-                self._run.stream.emit(WorkloadEnded(self._backend.now, position))
+        for first in range(0, len(names), args.batch):
+            await self._replace(tuple(names[first : first + args.batch]))
+        await self._wait_for(self._has_recovered, args.timeout)
 
     # --- stopping and starting --------------------------------------------------------------------
 
@@ -96,26 +85,10 @@ class RolloutDriver:
         raise OperationError(f"the rollout is stuck: {text}", may_have_happened=False)
 
     async def _are_ready(self, batch: Sequence[str]) -> bool:
-        if any(self._facts.nodes.lives[name] != "running" for name in batch):
-            return False
-        if self._args.ready == "running":
-            return True
-        access = ability(self._backend, RaftAccess)
-        if any(name not in self._facts.nodes.places.servers for name in batch):
-            return await leading(self._backend, self._facts.nodes.running_servers) is not None
-        views = await access.raft_views(batch)
-        if self._args.ready == "voter" and any(name not in views[name].voters for name in batch):
-            return False
-        return all(view.leader for view in views.values())
+        return all(self._facts.nodes.lives[name] == "running" for name in batch)
 
     async def _has_recovered(self) -> bool:
-        if self._facts.lists.converged_since is None:
-            return False
-        if not self._run.cluster.raft:
-            return True
-        servers = self._facts.nodes.running_servers
-        views = await ability(self._backend, RaftAccess).raft_views(servers)
-        return all(view.leader and set(view.voters) == set(servers) for view in views.values())
+        return self._facts.lists.converged_since is not None
 
     async def _wait_for(self, condition: Callable[[], Awaitable[bool]], seconds: float) -> bool:
         """Return whether a condition was met within a time."""
@@ -128,28 +101,3 @@ class RolloutDriver:
 
     async def _sleep(self, seconds: float) -> None:
         await self._runner.wait_until(self._backend.now + seconds)
-
-    # --- writes -----------------------------------------------------------------------------------
-
-    async def _start_writing(self) -> int:
-        """Write through every server once that can succeed, and return the workload's index."""
-        backend, facts = self._backend, self._facts
-        await self._wait_for(self._has_recovered, self._args.timeout)
-        rng = random.Random(self._run.rng.getrandbits(64))
-        clients = Clients(None, self._place, backend, self._run.stream, rng)
-        start, position = backend.now, len(facts.history.workloads)
-        workload = Workload(self._place, None, clients.prefix, start, math.inf)
-        self._run.stream.emit(WorkloadStarted(start, workload))
-        self._is_writing = True
-
-        async def write() -> None:
-            if not self._is_writing:
-                return
-            servers = [name for name in facts.nodes.current if name in facts.nodes.places.servers]
-            for name in facts.nodes.running_servers or servers:
-                clients.write_through(name)
-            backend.do_at(backend.now + INTERVAL, write)
-
-        backend.do_at(start, write)
-        await self._sleep(INTERVAL)  # A write from before the first restart must survive too.
-        return position

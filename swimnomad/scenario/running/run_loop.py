@@ -6,14 +6,14 @@ check. Extra turns change no verdict; see `checker.py`.
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.running.checker import Checker
-from swimnomad.scenario.running.outage_watch import OutageWatch
+from swimnomad.scenario.running.overseer import Overseer
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL, Agenda, Entry, to_nanoseconds
@@ -35,8 +35,9 @@ class RunLoop:
 
     backend: Backend
     agenda: Agenda
+    upkeep: Agenda
     checker: Checker
-    outages: OutageWatch
+    overseers: Sequence[Overseer]
     log: StepLog
     calm_since: float = 0.0
     """The time of the most recent step or fault change."""
@@ -47,14 +48,12 @@ class RunLoop:
     has_failed_action: bool = False
 
     def __post_init__(self) -> None:
-        self.restarts = Agenda()
-        """The starts of programs that have exited. They may recur forever, so no run waits."""
         self._alarm = self.backend.new_alarm()
         self._next_turn = 0.0
         self._waiters: list[_Waiter] = []
         self._in_progress: list[Entry] = []
         self._error: OperationError | None = None
-        self.agenda.on_added = self.restarts.on_added = self._turn_by
+        self.agenda.on_added = self.upkeep.on_added = self._turn_by
 
     async def start(self) -> None:
         """Start the loop, which runs until the backend is closed."""
@@ -133,7 +132,7 @@ class RunLoop:
             for time in (self.checker.next_time(), *[waiter.time for waiter in self._waiters]):
                 if now + EPSILON < time < next_turn:
                     next_turn = time
-            next_action = min(self.agenda.next_time, self.restarts.next_time)
+            next_action = min(self.agenda.next_time, self.upkeep.next_time)
             self._next_turn = min(to_nanoseconds(next_turn), next_action)
             await self._alarm.wait(self._next_turn, self._is_idle if is_idle else None)
 
@@ -142,12 +141,13 @@ class RunLoop:
             self.backend.inspect_nodes()
         except OperationError as error:
             self._error = error
-        while entry := self.agenda.take(now) or self.restarts.take(now):
+        while entry := self.agenda.take(now) or self.upkeep.take(now):
             self._in_progress.append(entry)
             await self.backend.start_task(partial(self._execute, entry))
         for sample in self.checker.take_turn(self._has_reached):
             await self.backend.start_task(partial(self._sample, sample))
-        self.outages.poll()
+        for overseer in self.overseers:
+            overseer.take_turn()
         for waiter in self._waiters:
             if self._error or self._is_over(waiter) or self.must_stop():
                 waiter.alarm.ring()

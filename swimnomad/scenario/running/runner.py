@@ -7,44 +7,39 @@ steps of a file, and `reporting.py` assembles the result.
 
 import math
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.expect.programs import with_test_check
-from swimnomad.scenario.facts.applications import ProgramExited
 from swimnomad.scenario.facts.events import CheckResult, StepStarted
 from swimnomad.scenario.facts.faults import NETWORK_LOSS, FaultInjected
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.results.result import FaultCost, Load
+from swimnomad.scenario.results.reporter import Ending, Reporter, reporters_of
+from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.results.skipping import promised_seconds
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.lateness import Lateness
 from swimnomad.scenario.running.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.running.opening import start_cluster
-from swimnomad.scenario.running.outage_watch import OutageWatch
+from swimnomad.scenario.running.overseer import Overseer
 from swimnomad.scenario.running.rest import Rest
 from swimnomad.scenario.running.run_loop import RunLoop
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.running.traffic import TrafficMeter
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.features import declared, variant_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
 from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
-from swimnomad.scenario.steps.rollout import RolloutStep
 lazy from swimnomad.scenario.running.rollout_driver import RolloutDriver
-lazy from swimnomad.scenario.running.supervisor import plan_restart
-
-ELECTION_TIME, ELECTION_POLL = 5.0, 0.5
-"""Seconds for which a step on real agents waits for a leader, and between two requests."""
+lazy from swimnomad.scenario.steps.rollout import RolloutStep
 
 
 class Run[B: Backend]:
@@ -58,21 +53,26 @@ class Run[B: Backend]:
         seed: int,
         checker: type[Checker] = Checker,
     ) -> None:
-        self.scenario = scenario = with_test_check(scenario)
+        self._features = features = scenario.features
+        overseers = list(declared(Overseer, "running", features))
+        for overseer in overseers:
+            scenario = overseer.completed(scenario)
+        self.scenario = scenario
         self.backend: Final = backend
         self.stream, self.facts, self.seed = stream, stream.facts, seed
         self._is_simulated = capabilities(backend.name).is_simulated
         rng = random.Random(f"{seed}/scenario")
-        self._context = context = StepContext(scenario.cluster, backend, stream, Agenda(), rng)
+        kind = variant_of(StepContext, "running", features)
+        self._context = context = kind(scenario.cluster, backend, stream, Agenda(), rng)
         self.lasting = context.lasting
         self._traffic = TrafficMeter(backend, stream, scenario.cluster)
         self.checker = checker(scenario, backend, stream)
         self.log = StepLog(context)
         self.lateness = Lateness(stream.emit)
-        outages = OutageWatch(context)
-        self.loop = RunLoop(backend, context.agenda, self.checker, outages, self.log)
-        if scenario.cluster.runs_commands or scenario.cluster.programs:
-            stream.listen(ProgramExited, partial(plan_restart, context, self.loop.restarts))
+        self.overseers = [overseer(context) for overseer in overseers]
+        self.loop = RunLoop(
+            backend, context.agenda, context.upkeep, self.checker, self.overseers, self.log
+        )
         self._recurring = RecurringFaults(context, self.log, self._execute)
         self.actions: list[Action] = []
         """The steps that have been submitted, in order."""
@@ -89,7 +89,8 @@ class Run[B: Backend]:
 
     async def close(self) -> None:
         """Stop the nodes, or undo the faults of an attached cluster."""
-        self.loop.outages.stop()
+        for overseer in self.overseers:
+            overseer.stop()
         await self.backend.close()
 
     async def open(self) -> None:
@@ -99,9 +100,10 @@ class Run[B: Backend]:
             OperationError: If the cluster could not be started.
         """
         scenario, backend = self.scenario, self.backend
-        await start_cluster(self._context, scenario, self.seed)
+        await start_cluster(self._context, scenario, self.seed, self.overseers)
         self.loop.calm_since = self.origin
-        self.loop.outages.start()
+        for overseer in self.overseers:
+            overseer.start()
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
             self.loop.idle = backend.skip_idle(promised_seconds(scenario))
         await self.loop.start()
@@ -214,7 +216,8 @@ class Run[B: Backend]:
         if isinstance(args, RollingStep):
             await run_batches(self, step, args, names, label, place)
         elif isinstance(args, RolloutStep):
-            await RolloutDriver(self, context, args, label, place).roll_out(names)
+            driver = variant_of(RolloutDriver, "running", self._features)
+            await driver(self, context, args, label, place).roll_out(names)
         return names
 
     def _injections(self, step: TimedStep, start: float) -> int:
@@ -230,21 +233,13 @@ class Run[B: Backend]:
         known = len(faults)
         context = self._context.for_step(step.identity(place), step.id)
         if not args.RESOLVES_TARGETS:
-            await self._wait_for_election(args)
+            await context.wait_for_targets(args)
             args = await context.settled(args)
         hit = await args.do(context, place)
         context.note_hit(hit)
         self.log.note_execution(step.args, context.step.title, start, hit, faults[known:])
         self.lateness.note_execution(step, place, self.log.executed[-1])
         return hit
-
-    async def _wait_for_election(self, args: StepKind) -> None:
-        """Let real agents finish an election, which any stall of their machine can cause."""
-        if self._is_simulated:
-            return
-        limit = self.backend.now + ELECTION_TIME
-        while self.backend.now < limit and await self._context.lacks_leader(args):
-            await self.backend.wait_until(self.backend.now + ELECTION_POLL)
 
     def end_of(self, step: TimedStep, start: float) -> float:
         """Return the expiry time of the last fault of a step that started at `start`."""
@@ -286,6 +281,11 @@ class Run[B: Backend]:
         """Wait until a time, and until the faults that expire by then have ended."""
         await self.loop.wait_until(time)
 
+    async def wind_down(self) -> None:
+        """Wait until the outcome of each feature is known; see `Overseer.wind_down`."""
+        for overseer in self.overseers:
+            await overseer.wind_down(self.wait_until)
+
     async def wait_for_recovery(self) -> None:
         """In a drill, wait until the cluster has recovered from the latest fault."""
 
@@ -312,13 +312,14 @@ class Run[B: Backend]:
         """Return the traffic since the cluster has settled; None if it was not measured."""
         return await self._traffic.end()
 
-    def fault_costs(self) -> tuple[FaultCost, ...]:
-        """Return what each fault of a drill has cost."""
-        return ()
+    def reporters(self) -> list[Reporter]:
+        """Return what describes the features of the run, for one result."""
+        return reporters_of(self.scenario, self.facts, self.seed, self.backend.now)
 
-    def notes(self) -> Iterator[str]:
-        """Yield sentences on what a drill could not measure."""
-        yield from ()
+    async def ask_nodes(self, reporters: Sequence[Reporter], ending: Ending) -> None:
+        """Let some reporters read from the nodes what the facts do not have."""
+        for reporter in reporters:
+            await reporter.ask(self._context, ending)
 
 
 def _is_about_traffic(scenario: Scenario, backend: Backend) -> bool:

@@ -57,7 +57,7 @@ class StepLog:
         name = step.identity(place).name
         if step.args.is_ended_by(HealStep) and name not in self._lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
-        members = tuple(node for node in hit if node not in self._facts.clients.lives)
+        members = tuple(node for node in hit if node not in self._facts.nodes.clients)
         self._stream.emit(StepEnded(self._backend.now))
         self._stream.emit(StepDone(start, name, step.word, step.text(hit), members, end))
         self.report_faults()

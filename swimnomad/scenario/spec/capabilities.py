@@ -20,6 +20,10 @@ class Capabilities(Value, frozen=True, kw_only=True):
 
     implementation: str = "agents.backend:AgentsBackend"
     """The module, below `scenario.backends`, and the name of the backend's class."""
+    launcher: str = "agents:LiveLauncher"
+    """Likewise its `Launcher`, below `scenario.launching`."""
+    limits: str = ""
+    """Likewise any function, below `scenario.backends`, that yields what it cannot run."""
     feature_module: str = "on_agents"
     """The module in which a feature defines its part on this backend."""
     nodes_min: int = 1
@@ -48,6 +52,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether packet loss can be applied to TCP only."""
     has_faults_outside_nodes: bool = False
     """Whether the network applies link faults, so that they can change on a stopped node."""
+    needs_sandbox: bool = False
+    """Whether a run must be in a child process that has its own namespaces."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
     runs_python: bool = False
@@ -57,10 +63,22 @@ class Capabilities(Value, frozen=True, kw_only=True):
     has_nomad_clients: bool = False
     """Whether it can start Nomad's client nodes."""
 
+    @property
+    def is_exact_simulator(self) -> bool:
+        """Whether it runs the protocol code of every node in virtual time."""
+        return self.is_simulated and self.runs_protocol
+
+    @property
+    def is_approximate(self) -> bool:
+        """Whether it models the protocol, in order to handle far more nodes."""
+        return not self.runs_protocol
+
 
 CAPABILITIES: Mapping[str, Capabilities] = {
     "sim": Capabilities(
         implementation="sim.backend:SimBackend",
+        launcher="sim:SimLauncher",
+        limits="sim.limits:sim_problems",
         feature_module="on_sim",
         is_simulated=True,
         has_journal=True,
@@ -76,14 +94,18 @@ CAPABILITIES: Mapping[str, Capabilities] = {
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False, has_nomad_clients=True),
     "hosts": Capabilities(
         implementation="hosts.backend:HostsBackend",
+        launcher="agents:HostsLauncher",
         nodes_max=LOCAL_NODES_MAX,
         has_faults_outside_nodes=True,
+        needs_sandbox=True,
         runs_programs=True,
         has_node_settings=True,
     ),
-    "compose": Capabilities(),
+    "compose": Capabilities(launcher="agents:ComposeLauncher"),
     "model": Capabilities(
         implementation="model.backend:ModelBackend",
+        launcher="model:ModelLauncher",
+        limits="model.limits:model_problems",
         feature_module="on_model",
         nodes_min=MEMBERS_MIN,
         nodes_max=MEMBERS_MAX,
@@ -96,11 +118,17 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         has_faults_outside_nodes=True,
     ),
 }
+DEFAULT = "sim"
+"""The backend that a command uses without `--on`."""
 ATTACHED = "attach"
 """The backend of a run on a cluster that is already running. It is not a choice of `--on`."""
 _ALL = {
     **CAPABILITIES,
-    ATTACHED: Capabilities(implementation="attach.backend:AttachedBackend", is_attached=True),
+    ATTACHED: Capabilities(
+        implementation="attach.backend:AttachedBackend",
+        launcher="agents:AttachLauncher",
+        is_attached=True,
+    ),
 }
 _OTHER = Capabilities()
 
@@ -130,6 +158,11 @@ def supports(backend: str, protocol: type | None) -> bool:
     own = resolve_name(f"swimnomad.scenario.backends.{known.implementation}")
     kinds = (own, *classes_in(feature_of(protocol), known.feature_module))
     return any(issubclass(kind, protocol) for kind in kinds)
+
+
+def approximate_backends() -> list[str]:
+    """Return the backends to suggest for a cluster that is too large or too slow elsewhere."""
+    return [name for name, known in CAPABILITIES.items() if known.is_approximate]
 
 
 def refusal(backend: str, protocol: type | None) -> str:

@@ -1,9 +1,10 @@
 """The cluster of a scenario, and the settings of its nodes. Durations are in seconds."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from itertools import cycle
+from pathlib import Path
 from typing import Annotated, Any, Literal, Self
 
 import msgspec
@@ -11,10 +12,10 @@ from msgspec.structs import FieldInfo
 
 from swimnomad.base.names import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
-from swimnomad.products.catalog import product_named
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
 from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
@@ -33,6 +34,7 @@ from swimnomad.scenario.spec.quantities import (
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
+lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.protocol.gossip_keys import decode_key
 lazy from swimnomad.scenario.spec.groups import Assignment, Wanted, assign
 
@@ -88,6 +90,24 @@ _NO_GROUP = NodeGroup(0)
 
 class ClusterKeys(Value, frozen=True, rename="kebab"):
     """Base class for the keys that a feature adds to `cluster`. Each field needs a default."""
+
+    @property
+    def runs_function(self) -> bool:
+        """Whether each node runs a function of the user's, which starts its own member."""
+        return False
+
+    @property
+    def has_own_protocol(self) -> bool:
+        """Whether the member lists come from the user's code."""
+        return False
+
+    def commands(self) -> Iterator[str]:
+        """Describe the user's code that the keys name. A run needs permission to execute it."""
+        yield from ()
+
+    def in_directory(self, directory: Path) -> Self:
+        """Return the keys with their paths resolved against the directory of their file."""
+        return self
 
     def for_product(self, product: Product) -> Self:
         """Return the keys that still apply when the cluster changes its product."""
@@ -145,14 +165,6 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     clients: Nodes = 0
     """The clients besides the nodes, spread over the zones. Those of Nomad send heartbeats; those
     of any other product gossip, and the loader adds them to the nodes."""
-    app: str = ""
-    """The async function that each simulated node calls with its name: `package.module:main`."""
-    app_members: str = ""
-    """The function that returns a node's member list, if `app` has its own gossip protocol."""
-    app_dir: str = ""
-    """The first directory in which to look for `app`. Default: that of the scenario file."""
-    app_loop: Literal["asyncio", "trio"] | None = None
-    """The event loop of `app`. Default: the one that it or its module uses, or asyncio."""
     tags: dict[str, str] = msgspec.field(default_factory=dict)
     """The Serf tags that every node has besides those of its product."""
     metadata: Size = 0
@@ -178,7 +190,13 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         if self.servers != () or self.clients:
             msgspec.structs.force_setattr(self, "raft", True)
         if not self.profile:
-            profile = self.definition.profile if self.product else "lan" if self.app else "local"
+            profile = (
+                self.definition.profile
+                if self.product
+                else "lan"
+                if self.runs_function
+                else "local"
+            )
             msgspec.structs.force_setattr(self, "profile", profile)
         if not self.compat:
             msgspec.structs.force_setattr(self, "compat", self.definition.compat)
@@ -212,6 +230,12 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     def features(self) -> dict[str, str]:
         """The features that the cluster uses, each with the key that asks for it."""
         features = dict.fromkeys(self.definition.features, "product")
+        if self.raft:
+            features["servers"] = "raft" if self.servers == () else "servers"
+        if self.clients:
+            features["clients"] = "clients"
+        if key := next((key for key in ("program", "programs", "kind") if getattr(self, key)), ""):
+            features["apps"] = key
         for keys in self.feature_keys:
             features[feature_of(type(keys))] = next(iter(changed_keys(keys)))
         return features
@@ -225,7 +249,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def definition(self) -> Product:
         """The product that the nodes run; swimnomad's own agent if none is named."""
-        return product_named(self.product or "swimnomad")
+        return product_named(self.product) if self.product else SWIMNOMAD
 
     @property
     def has_wan_pool(self) -> bool:
@@ -458,20 +482,25 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         return any(program.command for program in (self.main_program, *others))
 
     @property
+    def runs_function(self) -> bool:
+        """Whether each node runs a function of the user's."""
+        return any(keys.runs_function for keys in self.feature_keys)
+
+    @property
     def runs_own_code(self) -> bool:
         """Whether the nodes run the user's code, as a function or as commands."""
-        return bool(self.app) or self.runs_commands
+        return self.runs_function or self.runs_commands
 
     @property
     def has_own_protocol(self) -> bool:
         """Whether any member lists come from the user's code, rather than from our own gossip."""
-        return bool(self.app_members) or self.runs_commands
+        return any(keys.has_own_protocol for keys in self.feature_keys) or self.runs_commands
 
     @property
     def declares_members(self) -> bool:
         """Whether the scenario says how to read the member lists of the user's code."""
         if not self.runs_commands:
-            return bool(self.app_members)
+            return self.has_own_protocol
         services = [one for one in self.node_programs.values() if not one.test]
         return bool(services) and all(one.members != MemberSource() for one in services)
 

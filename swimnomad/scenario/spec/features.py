@@ -12,8 +12,10 @@ engine's base classes, in modules with fixed names. Each of these modules is opt
     figures      Figures       fields of a result
     results      Reporter      their values, and the sentences of a summary
     on_sim, on_model, on_agents
-                 FeaturePart   what runs beside the nodes on that backend, or a subclass of the
-                               backend if the feature changes the nodes themselves
+                 FeaturePart   what runs beside the nodes on that backend
+
+A feature that changes how the engine works, rather than adding to it, subclasses the class that it
+changes: `SimBackend` in `on_sim`, and `Run`, `StepContext` or `RolloutDriver` in `running`.
 
 The engine imports a module only when it needs that module. It looks for a key, a step or a check
 among the features only if it has none of that name. So a run imports no feature unless its
@@ -29,6 +31,10 @@ PACKAGE = "swimnomad.features"
 FEATURES = (
     "updates",
     "ring",
+    "servers",
+    "clients",
+    "apps",
+    "drills",
 )
 """The features. Each may import those before it."""
 
@@ -41,14 +47,25 @@ def declared[T](
         yield from (kind for kind in classes_in(feature, module) if issubclass(kind, base))
 
 
+def variant_of[T](base: type[T], module: str, features: Container[str]) -> type[T]:
+    """Return the subclass with which the last of some features replaces a class, or that class."""
+    return [base, *declared(base, module, features)][-1]
+
+
 @cache
 def classes_in(feature: str, module: str) -> tuple[type, ...]:
     """Return the classes that a module of a feature defines; none if it has no such module."""
     name = f"{PACKAGE}.{feature}.{module}"
     if feature not in FEATURES or find_spec(name) is None:
         return ()
-    values = vars(import_module(name)).values()
-    return tuple(one for one in values if isinstance(one, type) and one.__module__ == name)
+    return classes_of(name)
+
+
+@cache
+def classes_of(module: str) -> tuple[type, ...]:
+    """Import a module, and return the classes that it defines, in their order."""
+    values = vars(import_module(module)).values()
+    return tuple(one for one in values if isinstance(one, type) and one.__module__ == module)
 
 
 def feature_of(kind: type) -> str:

@@ -1,11 +1,11 @@
-"""Validation of the `cluster` section: size, settings, labels and servers.
+"""Validation of the `cluster` section: size, settings and labels.
 
 A label (memberlist's packet label) separates clusters that can reach each other: a node rejects
 every packet and connection whose label differs from its own.
 """
 
+import itertools
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 
@@ -17,20 +17,19 @@ from swimnomad.products.agent_settings import (
     SNAPSHOT_TYPES,
 )
 from swimnomad.products.product import VERSION
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import SECONDS_MIN, gossip_settings, serf_settings
-from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import approximate_backends, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import DURATION_SETTINGS, override_problems
 from swimnomad.scenario.spec.targets import is_name, is_random, matching
 from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.spec.validate_names import initial_name_problems
-from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 lazy from swimnomad.base.cpu_quotas import SHARE_MIN
 lazy from swimnomad.scenario.spec.validate_payloads import payload_problems
@@ -43,7 +42,10 @@ def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
     total = cluster.size
     least, most = capabilities(on).nodes_min, capabilities(on).nodes_max
     if not least <= total <= most:
-        hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
+        larger = approximate_backends() if total and capabilities(on).is_exact_simulator else ()
+        hint = "".join(
+            f", or up to {capabilities(one).nodes_max} with `run --on {one}`" for one in larger
+        )
         yield Problem("cluster", f"expected {least} to {most} nodes{hint}, got {total}")
 
 
@@ -64,8 +66,8 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     if cluster.regions and not capabilities(on).is_simulated:
         text = f"not supported on {on}; use nodes or zones"
         yield Problem("cluster.regions", text, is_about_runs=True)
-    yield from _raft(cluster)
-    yield from _app(cluster, on)
+    if not cluster.raft:
+        yield from _raft_options(cluster)
     if cluster.zones and cluster.regions:
         yield Problem("cluster.zones", "cannot be combined with regions; use one of them")
     for kind, places in (("region", cluster.regions), ("zone", cluster.zones)):
@@ -77,7 +79,6 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     yield from _version(cluster)
     if cluster.payload_keys:
         yield from payload_problems(cluster, on)
-    yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
     if "advertise_addr" in cluster.overrides:
         text = "belongs to a single node; set it in the `overrides` of a step"
@@ -101,75 +102,13 @@ def _scale_problems(cluster: ScenarioCluster) -> Problems:
             return
 
 
-def _app(cluster: ScenarioCluster, on: str) -> Problems:
-    if not cluster.app:
-        if cluster.app_dir or cluster.app_loop:
-            yield Problem(f"cluster.app-{'dir' if cluster.app_dir else 'loop'}", "requires `app`")
-        if cluster.app_members:
-            yield Problem("cluster.app-members", "requires `app`")
-    elif cluster.app_members and not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app_members):
-        text = f"expected package.module:function, got {cluster.app_members!r}"
-        yield Problem("cluster.app-members", text)
-    elif not re.fullmatch(r"[\w.]+:[\w.]+", cluster.app):
-        yield Problem("cluster.app", f"expected package.module:function, got {cluster.app!r}")
-    elif not capabilities(on).runs_python:
-        yield Problem("cluster.app", f"not supported on {on}; use --on sim")
-    elif cluster.product or cluster.raft:
-        yield Problem("cluster.app", "requires a scenario without `product`, `raft` and `servers`")
-    elif cluster.start != "empty":
-        text = f"cannot be {cluster.start} with `app`, which joins by itself"
-        yield Problem("cluster.start", text)
-
-
-def _raft(cluster: ScenarioCluster) -> Problems:
-    """Yield errors in the Raft options."""
-    if cluster.raft_protocol == "3" and not cluster.raft:
+def _raft_options(cluster: ScenarioCluster) -> Problems:
+    """Yield errors for the options of servers in a cluster that has none."""
+    if cluster.raft_protocol == "3":
         yield Problem("cluster.raft-protocol", "requires raft: true")
-    if cluster.cleanup and not cluster.raft:
-        yield Problem(
-            "cluster.cleanup", "requires raft: true, because the leader performs the cleanup"
-        )
-    if cluster.raft:
-        yield from _servers(cluster)
-
-
-def _servers(cluster: ScenarioCluster) -> Problems:
-    key, product = (
-        "cluster.raft" if cluster.servers == () else "cluster.servers",
-        cluster.definition,
-    )
-    places, regions = cluster.node_places, cluster.node_regions
-    if isinstance(cluster.servers, int):
-        most = min(cluster.sizes.values())
-        if not 1 <= cluster.servers <= most:
-            text = (
-                f"expected 1 to {most} of the nodes, got {cluster.servers}; servers count as nodes"
-            )
-            yield Problem(key, text)
-    else:
-        for target in cluster.servers:
-            if not matching(target, places, dict(places)):
-                yield Problem(key, f"{target!r} matches no node; expected a number, names or globs")
-    counts = Counter(regions[name] for name in cluster.server_names)
-    for region in cluster.sizes:
-        if counts[region] > SERVERS_MAX:
-            text = f"supports up to {SERVERS_MAX} servers per region, got {counts[region]}"
-            hint = (
-                "; use `servers` to make only some nodes servers" if cluster.servers == () else ""
-            )
-            yield Problem(key, f"{text} in {region}{hint}")
-        elif not counts[region]:
-            yield Problem(key, f"{region} has no server")
-    if cluster.has_clients and not product.clients_gossip:
-        yield Problem(key, no_clients(product.title))
-
-
-def no_clients(title: str) -> str:
-    """Return the error for clients in a pool that has only servers."""
-    return (
-        f"the clients of {title} do not gossip, so they cannot be among the nodes; "
-        "give only the servers as nodes, and the number of clients in `clients`"
-    )
+    if cluster.cleanup:
+        text = "requires raft: true, because the leader performs the cleanup"
+        yield Problem("cluster.cleanup", text)
 
 
 def _product(cluster: ScenarioCluster, on: str) -> Problems:
@@ -196,14 +135,6 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
     if product.packets == "tcp" and not capabilities(on).is_simulated and not is_command:
         text = f"{product.title} sends packets over TCP, which is not supported on {on}"
         yield Problem("cluster.product", f"{text}; use --on sim")
-
-
-def _nomad_clients(cluster: ScenarioCluster, on: str) -> Problems:
-    key, clients = "cluster.clients", cluster.client_places
-    if clients and not capabilities(on).has_nomad_clients:
-        yield Problem(key, f"Nomad clients are not supported on {on}; use sim, live or --attach")
-    elif clients and (cluster.regions or cluster.labels) and not capabilities(on).is_attached:
-        yield Problem(key, "not supported with several regions or labelled clusters")
 
 
 def _version(cluster: ScenarioCluster) -> Problems:
@@ -313,3 +244,15 @@ def text_problems(label: str, key: str) -> Problems:
 
 
 _ALLOWED = f"1 to {LABEL_BYTES_MAX} bytes of UTF-8 text"
+
+
+def setting_name_problems(programs: Sequence[Program], names: Iterable[str], key: str) -> Problems:
+    """Yield errors for settings that one of the programs does not have."""
+    for program, name in itertools.product(programs, names):
+        try:
+            # The simulator adds the TCP transport and the ring, if the product has them.
+            is_added = program is OWN_AGENT and (name in TCP_TYPES or name in DSKIT_TYPES)
+            if program.definition and not is_added:
+                program.definition.setting(name)
+        except UsageError as error:
+            yield Problem(f"{key}.{name}", str(error))

@@ -18,14 +18,17 @@ from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings, Target
 from swimnomad.scenario.spec.settings import setting_texts
-from swimnomad.scenario.spec.validate_cluster import node_setting_problems, text_problems
+from swimnomad.scenario.spec.validate_cluster import (
+    node_setting_problems,
+    setting_name_problems,
+    text_problems,
+)
 from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
 from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import Requirement
 from swimnomad.scenario.steps.base.survey import Survey
-lazy from swimnomad.scenario.steps.raft_clusters import check_relabel
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
@@ -62,9 +65,7 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
         return {**({} if self.encrypt is None else {"encrypt": self.encrypt}), **self.overrides}
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        yield from survey.program_problems(self.changes, key, getattr(self, "label", None) or "")
-        if survey.cluster.app and not getattr(self, "join", True):
-            yield Problem(f"{key}.join", "cannot be false with `app`, which joins by itself")
+        yield from setting_name_problems(survey.programs, self.changes, f"{key}.overrides")
         yield from node_setting_problems(
             survey.cluster, self.changes, f"{key}.overrides", survey.on
         )
@@ -139,8 +140,6 @@ class StartStep(BootStep, frozen=True, tag="start"):
                 text = f"node {name!r} already exists; use restart for a dead node"
                 yield Problem(key, text)
             survey.names[name] = survey.places[name] = self.region
-        if self.target and survey.cluster.runs_commands and not survey.cluster.main_program.command:
-            yield Problem(key, f"{self.target[0]} has no command; set cluster.program")
         survey.places.servers.update(self._servers(survey.cluster))
 
     def _servers(self, cluster: ScenarioCluster) -> Iterator[str]:
@@ -220,6 +219,10 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         return self.program
 
     @property
+    def feature(self) -> str:
+        return "apps" if self.program else ""
+
+    @property
     def keeps_log(self) -> bool:
         """Whether a server restarts with a Raft log."""
         return self.data in ("same", "older")
@@ -255,7 +258,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         return names
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        if name in run.facts.clients.lives and self != RestartStep(self.target):
+        if name in run.facts.nodes.clients and self != RestartStep(self.target):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
         await wait_until_stopped(run, name)
         if (other := self.address_of) and (
@@ -264,8 +267,8 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             or run.facts.nodes.lives.get(other) not in self.LIVES
         ):
             raise UsageError(f"address-of: {other} must be another node, and stopped")
-        if run.cluster.raft and self.label is not None and self.keeps_log:
-            check_relabel(run, name, self.label)
+        if self.label is not None and self.keeps_log:
+            run.check_relabel(name, self.label)
         if run.facts.nodes.processes[name] not in self.LIVES:
             run.set_life(name, "killed", place)
             await run.backend.kill(name)

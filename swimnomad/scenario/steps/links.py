@@ -303,6 +303,7 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
 class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
     """Duplicates UDP packets at a `rate`."""
 
+    NEEDS_CORE: ClassVar[bool] = True
     NOUN: ClassVar[str] = "packet duplication"
     LOOK: ClassVar = FaultLook("duplicate packets", "link")
     VERB: ClassVar[str] = "duplicate"
@@ -314,6 +315,7 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
 class ReorderStep(ShareStep, frozen=True, tag="reorder"):
     """Holds UDP packets back at a `rate`, for up to `delay`, so that later ones overtake them."""
 
+    NEEDS_CORE: ClassVar[bool] = True
     NOUN: ClassVar[str] = "packet reordering"
     LOOK: ClassVar = FaultLook("reordered packets", "link")
     VERB: ClassVar[str] = "reorder"
@@ -326,6 +328,7 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
 class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
     """Flips one bit in UDP packets, at a `rate`."""
 
+    NEEDS_CORE: ClassVar[bool] = True
     NOUN: ClassVar[str] = "packet corruption"
     LOOK: ClassVar = FaultLook("corrupt packets", "link")
     VERB: ClassVar[str] = "corrupt"

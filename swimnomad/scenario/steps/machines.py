@@ -1,16 +1,12 @@
 """Steps that affect a node's machine: CPU starvation, clock skew and disk faults."""
 
-import math
 from collections.abc import Iterator
 from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.faults import Latency
-from swimnomad.errors import UsageError
-from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.facts.faults import FaultInjected, FaultKind
-from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
-from swimnomad.scenario.spec.cluster import DiskCrash
+from swimnomad.scenario.facts.faults import FaultInjected
+from swimnomad.scenario.spec.capabilities import refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
@@ -205,104 +201,3 @@ class SkewStep(MachineFault, frozen=True, tag="skew"):
         if self.jump:
             text += f" (after a {'stop' if self.jump < 0 else 'jump'} of {jump})"
         return text
-
-
-@runtime_checkable
-class Disks(Protocol):
-    """A backend that controls its nodes' disks."""
-
-    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Replace the faults of a node's disk; the arguments match the `disk` step."""
-        ...
-
-
-class DiskStep(MachineFault, frozen=True, tag="disk"):
-    """Injects disk faults into servers. A later step replaces an earlier one.
-
-    `slow` adds that much time to every write. With `frozen: true` no write completes, and with
-    `full: true` writes fail. `crash` is what a crash does to the latest write: `keep`, `lose` (a
-    power cut loses everything that was not synced) or `tear` (half of it is written). The fault
-    ends after `for`, or on `heal`, and a waiting write then completes. `every` and `times` make it
-    recur.
-    """
-
-    NEEDS: ClassVar = Disks
-    IS_UNIVERSAL: ClassVar[bool] = True
-    FAULT: ClassVar = FaultKind("disk", affects_gossip=False)  # Gossip never waits for a disk.
-    LOOK: ClassVar = FaultLook("disk fault", "host")
-    LIVE: ClassVar[str] = "only on hosts, without `crash`; `slow` and `frozen` need strace"
-    UNDO_ORDER: ClassVar[int] = 1
-    NEEDS_RAFT: ClassVar[bool] = True
-    RECURS: ClassVar[bool] = True
-    crash: DiskCrash = "keep"
-    full: bool = False
-    slow: Duration = 0.0
-    frozen: bool = False
-    lasting: Duration | None = None
-    every: Duration | None = None
-    times: int | None = None
-
-    @property
-    def fault_kind(self) -> FaultKind:
-        kind = super().fault_kind
-        if self.full or self.frozen:
-            noun = "a full disk" if self.full else "a frozen disk"
-            return kind._replace(noun=noun, stops_raft=True)
-        return kind._replace(noun="a slow disk") if self.slow else kind
-
-    @property
-    def delay_per_write(self) -> float:
-        """Seconds added to each write; infinite if the disk is frozen."""
-        return math.inf if self.frozen else self.slow
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if self.crash == "keep" and not self.full and not self.delay_per_write:
-            yield Problem(key, "expected at least one of slow, frozen, full and crash")
-        if self.frozen and self.slow:
-            yield Problem(f"{key}.frozen", "cannot be combined with slow")
-        is_real = supports(survey.on, Disks) and not capabilities(survey.on).is_simulated
-        if self.crash != "keep" and is_real:
-            yield Problem(f"{key}.crash", f"not supported on {survey.on}; it works on sim")
-        product = survey.cluster.definition
-        if is_real and survey.cluster.main_program == OWN_AGENT != Program(product=product.name):
-            text = f"swimnomad's agent treats its disk differently from {product.title}"
-            yield Problem(key, f"{text}; use --on sim, or run the product with --program")
-
-    def requirements(self) -> Iterator[Requirement]:
-        if self.delay_per_write:
-            yield "strace"
-        if self.full:
-            yield "small-disk"
-
-    def select(self, run: StepContext) -> tuple[str, ...]:
-        names = run.choose(self.target, among=run.facts.nodes.places.servers)
-        if client := next(
-            (name for name in names if name not in run.facts.nodes.places.servers), None
-        ):
-            raise UsageError(f"{client} is a client, and so has no Raft log")
-        return names
-
-    async def act(self, run: StepContext, name: str, place: str) -> None:
-        await ability(run.backend, Disks).set_disk(
-            name, crash=self.crash, full=self.full, slow=self.delay_per_write
-        )
-
-    async def undo(self, run: StepContext, name: str) -> None:
-        await DiskStep((name,)).act(run, name, "")
-
-    def text(self, who: str) -> str:
-        """Describe the most severe fault, followed by any others in parentheses."""
-        crashes = f"crashes {self.crash} unsynced writes"
-        delay = f"by {show_short(self.slow)} per write"
-        others = [] if self.crash == "keep" else [crashes]
-        if self.full:
-            text = f"fill the disk of {who}"
-            if self.delay_per_write:
-                others.insert(0, "also frozen" if self.frozen else f"also slowed {delay}")
-        elif self.frozen:
-            text = f"freeze the disk of {who}"
-        elif self.slow:
-            text = f"slow the disk of {who} {delay}"
-        else:
-            return f"make {crashes} on {who}"
-        return f"{text} ({'; '.join(others)})" if others else text

@@ -12,7 +12,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, FaultInjected, FaultKind
 from swimnomad.scenario.facts.lists import AddressesTracked
 from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
-from swimnomad.scenario.spec.capabilities import runs_raft, supports
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Target, Targets
 from swimnomad.scenario.spec.targets import is_random
@@ -24,7 +24,6 @@ from swimnomad.scenario.steps.base.step_context import NONE_RUNNING, StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, wait_until_stopped
-lazy from swimnomad.scenario.steps.raft_clusters import check_join
 lazy from swimnomad.scenario.steps.steady_replacement import replace_steadily
 lazy from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
@@ -50,8 +49,8 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         seeds = run.draw(self.to or ("random",), others)
         # With a random pick, the scenario does not ask for a separate cluster.
         is_named = self.to and not any(map(is_random, self.to))
-        if is_named and runs_raft(run.cluster, run.backend.name):
-            check_join(run, (*names, *seeds))
+        if is_named:
+            run.check_join((*names, *seeds))
         statuses = (facts.lists.tables.status(name, seed) for name in names for seed in seeds)
         if facts.lists.converged_since is not None and all(seen == "alive" for seen in statuses):
             run.note_no_effect(f"{some_names(names)} had already joined")
@@ -462,14 +461,6 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
     LIVES: ClassVar = ("running",)
     TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if survey.cluster.app:
-            yield Problem(
-                key, "not supported with `app`; start a node that passes the name to join"
-            )
-        elif survey.cluster.runs_commands:
-            yield Problem(key, "not supported with a command")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         now, twins = run.backend.now, ability(run.backend, Twins)

@@ -2,28 +2,23 @@
 
 import random
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 import msgspec
 
-from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.facts.faults import FaultInjected
-from swimnomad.scenario.facts.history import ANSWER_TIME, Workload, WorkloadStarted
 from swimnomad.scenario.facts.messages import MessageRefused, MessageSent, NewsKind, QueryTimedOut
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Targets
-from swimnomad.scenario.spec.targets import is_random
-from swimnomad.scenario.steps.base.agenda import nothing, to_nanoseconds
-from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, UserEvents, ability
+from swimnomad.scenario.steps.base.agenda import nothing
+from swimnomad.scenario.steps.base.backend import SerfRequests, UserEvents, ability
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
-from swimnomad.scenario.steps.base.step_traits import FaultLook, rounds_in
+from swimnomad.scenario.steps.base.step_traits import FaultLook
 from swimnomad.scenario.steps.base.survey import Survey
-lazy from swimnomad.scenario.steps.base.clients import Clients
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""
@@ -162,75 +157,6 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         await ability(run.backend, Tags).set_tags(name, self.set, self.remove)
-
-
-def _write_key(field: str) -> str:
-    return {"lasting": "for", "source": "from"}.get(field, field)
-
-
-class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
-    """Runs clients that write and read ACL tokens, while the following steps run.
-
-    Together they send `rate` requests per second `for` a time, to any node, even a dead one. They
-    keep that rate while requests hang, unless `clients` limits the number of concurrent requests.
-    With `from`, such as a zone, they use only the agents there, which must reach a leader.
-    """
-
-    NEEDS: ClassVar = RaftAccess
-    SHORT: ClassVar[str] = "rate"
-    LIVE: ClassVar[str] = "over HTTP"
-    RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 1000), "clients": (1, 1000)}
-    NEEDS_RAFT: ClassVar[bool] = True
-    WRITES: ClassVar[bool] = True
-    DISTURBS: ClassVar[bool] = False
-    rate: int = 10
-    lasting: Duration = 30.0
-    clients: int | None = None
-    source: Targets = ()
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        if any(map(is_random, self.source)):
-            yield Problem(f"{key}.from", "expected a zone, `clients`, node names or globs")
-        if len(survey.cluster.sizes) > 1 or survey.cluster.labels:
-            yield Problem(key, "not supported with several regions or labelled clusters")
-
-    def text(self, who: str) -> str:
-        source = f" from {', '.join(self.source)}" if self.source else ""
-        at_most = "up to " if self.clients else ""
-        return f"send {at_most}{plural(self.rate, 'client request')} per second{source}"
-
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Schedule all requests. Each one's kind and server are picked when it is due."""
-        title, backend = f"{place} (write)", run.backend
-        rng = random.Random(run.rng.getrandbits(64))
-        clients = Clients(self.clients, place, backend, run.stream, rng, self.source)
-        start = backend.now
-        workload = Workload(
-            place,
-            ", ".join(self.source) or None,
-            clients.prefix,
-            start,
-            start + self.lasting,
-            self.source or ("*",),
-        )
-        run.stream.emit(WorkloadStarted(start, workload))
-        turns = rounds_in(self.lasting * self.rate)
-
-        async def send(turn: int) -> None:
-            await clients.turn()
-            if turn + 1 < turns:
-                backend.do_at(
-                    to_nanoseconds(start + (turn + 1) / self.rate), partial(send, turn + 1)
-                )
-
-        if turns:
-            backend.do_at(start, partial(send, 0))
-        else:
-            run.note_no_effect("`for` is too short for one request at this `rate`")
-        # By then the last request has been answered, or has timed out.
-        end = start + self.lasting + ANSWER_TIME
-        run.agenda.add(end, title, nothing, disturbs=False)
-        return ()
 
 
 @runtime_checkable

@@ -82,8 +82,6 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
             yield Problem(f"{key}.surge", "requires `name: new`")
         if self.ready != "running" and not cluster.raft:
             yield Problem(f"{key}.ready", f"{self.ready} requires Raft; set cluster.raft: true")
-        if cluster.raft and (len(cluster.sizes) > 1 or cluster.labels):
-            yield Problem(key, "not supported with Raft in several regions or labelled clusters")
         if not self.timeout > 0:
             yield Problem(f"{key}.timeout", "must be greater than 0 s")
 

@@ -87,10 +87,6 @@ class CheckBuilder:
         """
         return CheckSpec("false-positives", {"max": max})
 
-    def clients_down(self, max: int = 0) -> CheckSpec:
-        """At most `max` Nomad clients are marked down while their process is running or paused."""
-        return CheckSpec("clients-down", {"max": max})
-
     def dissemination(
         self, of: str, as_: Literal["alive", "failed", "left"], max: Duration
     ) -> CheckSpec:
@@ -160,40 +156,6 @@ class CheckBuilder:
         """No protocol invariant is violated. They are checked after every input of every node."""
         return CheckSpec("invariants", {})
 
-    def leader(self, *, seen_by: Targets = "*", none: bool = False) -> CheckSpec:
-        """The running servers (`seen_by`) of each region agree on one of themselves as the leader.
-
-        With `none=True`, none of them knows a leader. `seen_by` is often `not of` a partition step.
-        """
-        return CheckSpec("leader", {"seen-by": seen_by, "none": none})
-
-    def leader_changes(self, max: int = 0) -> CheckSpec:
-        """At most `max` elections are won after each region's first, including re-elections."""
-        return CheckSpec("leader-changes", {"max": max})
-
-    def peers(self) -> CheckSpec:
-        """On every running server, the Raft peers are exactly the running servers of its region.
-
-        The same applies to the members that it lists as alive. A paused server may be in either
-        list. As in Nomad, without `cleanup` a dead server remains a peer until it is forced out.
-        """
-        return CheckSpec("peers", {})
-
-    def linearizable(self) -> CheckSpec:
-        """The clients' reads and writes of each token are linearizable."""
-        return CheckSpec("linearizable", {})
-
-    def no_lost_writes(self) -> CheckSpec:
-        """Every acknowledged write is stored exactly once, and no failed write is stored."""
-        return CheckSpec("no-lost-writes", {})
-
-    def finished(self, of: Targets = "*") -> CheckSpec:
-        """The test programs among the nodes `of` have exited with 0, or their `app` has returned.
-
-        `within` counts from the end of the last step or timed fault.
-        """
-        return CheckSpec("finished", {"of": of})
-
     def delivered(self, fraction: Rate = "100%", *, within: Duration | None = None) -> CheckSpec:
         """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
 
@@ -230,3 +192,41 @@ class CheckBuilder:
         away. The check also fails while no node serves requests, as when all nodes are down.
         """
         return CheckSpec("ring-quorum", {"requests": requests})
+
+    def leader(self, *, seen_by: Targets = "*", none: bool = False) -> CheckSpec:
+        """The running servers (`seen_by`) of each region agree on one of themselves as the leader.
+
+        With `none=True`, none of them knows a leader. `seen_by` is often `not of` a partition step.
+        """
+        return CheckSpec("leader", {"seen-by": seen_by, "none": none})
+
+    def leader_changes(self, max: int = 0) -> CheckSpec:
+        """At most `max` elections are won after each region's first, including re-elections."""
+        return CheckSpec("leader-changes", {"max": max})
+
+    def peers(self) -> CheckSpec:
+        """On every running server, the Raft peers are exactly the running servers of its region.
+
+        The same applies to the members that it lists as alive. A paused server may be in either
+        list. As in Nomad, without `cleanup` a dead server remains a peer until it is forced out.
+        """
+        return CheckSpec("peers", {})
+
+    def linearizable(self) -> CheckSpec:
+        """The clients' reads and writes of each token are linearizable."""
+        return CheckSpec("linearizable", {})
+
+    def no_lost_writes(self) -> CheckSpec:
+        """Every acknowledged write is stored exactly once, and no failed write is stored."""
+        return CheckSpec("no-lost-writes", {})
+
+    def clients_down(self, max: int = 0) -> CheckSpec:
+        """At most `max` Nomad clients are marked down while their process is running or paused."""
+        return CheckSpec("clients-down", {"max": max})
+
+    def finished(self, of: Targets = "*") -> CheckSpec:
+        """The test programs among the nodes `of` have exited with 0, or their `app` has returned.
+
+        `within` counts from the end of the last step or timed fault.
+        """
+        return CheckSpec("finished", {"of": of})

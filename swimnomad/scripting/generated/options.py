@@ -33,9 +33,6 @@ class ClusterOptions(TypedDict, total=False):
     servers: int | str | Sequence[str]
     version: str
     clients: int | Sequence[str]
-    app_members: str
-    app_dir: str
-    app_loop: Literal["asyncio", "trio"] | None
     tags: Mapping[str, str]
     metadata: str
     name_length: int
@@ -44,10 +41,13 @@ class ClusterOptions(TypedDict, total=False):
     seeds: int | str | Sequence[str]
     groups: Mapping[str, Mapping[str, object]]
     ring: int | str | Sequence[str]
+    app_members: str
+    app_dir: str
+    app_loop: Literal["asyncio", "trio"] | None
     config: str | os.PathLike[str]
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
     """Return the options with the keys that they have in a scenario file."""
-    keys = {"raft_protocol": "raft-protocol", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop", "name_length": "name-length"}
+    keys = {"raft_protocol": "raft-protocol", "name_length": "name-length", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop"}
     return {keys.get(name, name): value for name, value in options.items()}

@@ -198,25 +198,6 @@ class StepMethods[T]:
             "every": timed(every), "for": timed(duration)
         }, options))
 
-    def disk(
-        self, target: Targets, *, crash: Literal["keep", "lose", "tear"] = "keep",
-        full: bool = False, slow: Duration = "0s", frozen: bool = False,
-        duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
-        **options: Unpack[StepOptions]
-    ) -> T:
-        """Injects disk faults into servers. A later step replaces an earlier one.
-
-        `slow` adds that much time to every write. With `frozen=True` no write completes, and with
-        `full=True` writes fail. `crash` is what a crash does to the latest write: `keep`, `lose` (a
-        power cut loses everything that was not synced) or `tear` (half of it is written). The fault
-        ends after `duration`, or on `heal`, and a waiting write then completes. `every` and `times`
-        make it recur.
-        """
-        return self._step(StepSpec("disk", {
-            "target": target, "crash": crash, "full": full, "slow": timed(slow), "frozen": frozen,
-            "for": timed(duration), "every": timed(every), "times": times
-        }, options))
-
     def partition(
         self, side: Targets, against: Targets = "*", *, one_way: bool = False,
         duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
@@ -384,21 +365,6 @@ class StepMethods[T]:
             "target": target, "set": set, "remove": remove
         }, options))
 
-    def write(
-        self, rate: int = 10, *, duration: Duration = "30s", clients: int | None = None,
-        from_: Targets = (), **options: Unpack[StepOptions]
-    ) -> T:
-        """Runs clients that write and read ACL tokens, while the following steps run.
-
-        Together they send `rate` requests per second for a `duration`, to any node, even a dead
-        one. They keep that rate while requests hang, unless `clients` limits the number of
-        concurrent requests. With `from_`, such as a zone, they use only the agents there, which
-        must reach a leader.
-        """
-        return self._step(StepSpec("write", {
-            "rate": rate, "for": timed(duration), "clients": clients, "from": from_
-        }, options))
-
     def flood(
         self, target: Targets, *, rate: int = 1000, size: int = 512, duration: Duration = "10s",
         **options: Unpack[StepOptions]
@@ -480,6 +446,58 @@ class StepMethods[T]:
             "pause": timed(pause), "poll": timed(poll), "timeout": timed(rollout_timeout)
         }, options))
 
+    def broadcast(
+        self, count: int | None = None, *, size: str = "100B", rate: float | None = None,
+        duration: Duration | None = None, keys: int | None = None, target: Targets = "*",
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Gossips an application's updates of `size` bytes, while the following steps run.
+
+        It sends `count` updates at once (default: 1), or `rate` per second, for a `duration` or
+        until it has sent `count`. Each comes from a random running node of `target` (default: all),
+        which includes replacements and nodes that start later. With `keys`, the updates take that
+        many keys in turn, and each replaces the previous one with its key. On a product with Serf,
+        they are user events with a payload of `size` bytes. `size` can be from 16 to 65,000.
+        """
+        return self._step(StepSpec("broadcast", {
+            "count": count, "size": size, "rate": rate, "for": timed(duration), "keys": keys,
+            "target": target
+        }, options))
+
+    def write(
+        self, rate: int = 10, *, duration: Duration = "30s", clients: int | None = None,
+        from_: Targets = (), **options: Unpack[StepOptions]
+    ) -> T:
+        """Runs clients that write and read ACL tokens, while the following steps run.
+
+        Together they send `rate` requests per second for a `duration`, to any node, even a dead
+        one. They keep that rate while requests hang, unless `clients` limits the number of
+        concurrent requests. With `from_`, such as a zone, they use only the agents there, which
+        must reach a leader.
+        """
+        return self._step(StepSpec("write", {
+            "rate": rate, "for": timed(duration), "clients": clients, "from": from_
+        }, options))
+
+    def disk(
+        self, target: Targets, *, crash: Literal["keep", "lose", "tear"] = "keep",
+        full: bool = False, slow: Duration = "0s", frozen: bool = False,
+        duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Injects disk faults into servers. A later step replaces an earlier one.
+
+        `slow` adds that much time to every write. With `frozen=True` no write completes, and with
+        `full=True` writes fail. `crash` is what a crash does to the latest write: `keep`, `lose` (a
+        power cut loses everything that was not synced) or `tear` (half of it is written). The fault
+        ends after `duration`, or on `heal`, and a waiting write then completes. `every` and `times`
+        make it recur.
+        """
+        return self._step(StepSpec("disk", {
+            "target": target, "crash": crash, "full": full, "slow": timed(slow), "frozen": frozen,
+            "for": timed(duration), "every": timed(every), "times": times
+        }, options))
+
     def await_raft(
         self, event: Literal["election", "leader", "peers"] = "leader", *, limit: Duration = "5s",
         **options: Unpack[StepOptions]
@@ -511,21 +529,3 @@ class StepMethods[T]:
         write. A peer whose server is gone may remain only if no setting removes it.
         """
         return self._step(StepSpec("recover", {"limit": timed(limit)}, options))
-
-    def broadcast(
-        self, count: int | None = None, *, size: str = "100B", rate: float | None = None,
-        duration: Duration | None = None, keys: int | None = None, target: Targets = "*",
-        **options: Unpack[StepOptions]
-    ) -> T:
-        """Gossips an application's updates of `size` bytes, while the following steps run.
-
-        It sends `count` updates at once (default: 1), or `rate` per second, for a `duration` or
-        until it has sent `count`. Each comes from a random running node of `target` (default: all),
-        which includes replacements and nodes that start later. With `keys`, the updates take that
-        many keys in turn, and each replaces the previous one with its key. On a product with Serf,
-        they are user events with a payload of `size` bytes. `size` can be from 16 to 65,000.
-        """
-        return self._step(StepSpec("broadcast", {
-            "count": count, "size": size, "rate": rate, "for": timed(duration), "keys": keys,
-            "target": target
-        }, options))

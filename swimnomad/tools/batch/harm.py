@@ -15,13 +15,13 @@ from statistics import fmean
 from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
+from swimnomad.base.quantiles import nearest_rank
 from swimnomad.scenario.results.measures import Quantity
-from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
+from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import measures
 from swimnomad.tools.batch.measures import NEVER, show_number
 from swimnomad.tools.batch.sample import FAILED, Sample
-from swimnomad.tools.batch.statistics import nearest_rank
 
 CHECKS_NAMED_MAX = 3
 NOT_MEASURED = "that was not measured"

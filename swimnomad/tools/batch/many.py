@@ -16,8 +16,9 @@ from swimnomad.base.output_kinds import SIMULATED_JOURNAL, SIMULATED_RECORD, Out
 from swimnomad.base.outputs import write_output
 from swimnomad.errors import OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.isolation import isolated
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.engine import Engine

@@ -15,7 +15,7 @@ from operator import attrgetter
 
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
 from swimnomad.scenario.results.measures import Figure, Quantity
-from swimnomad.scenario.results.result import Result, declared_figures
+from swimnomad.scenario.results.result import Result, declared_figures, figure_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 
@@ -78,7 +78,7 @@ class Measure:
         return self.title + per.get(self.quantity, "")
 
 
-def _gossip(ours: int | None, app: int | None) -> int | None:
+def _gossip(ours: int | None, app: float | None) -> float | None:
     """Return the application's traffic if it has taken the place of our gossip."""
     return app if ours == 0 and app else ours
 
@@ -90,9 +90,9 @@ def _per_node_second(total: float | None, result: Result) -> float | None:
 
 def _traffic(result: Result, counter: str) -> float | None:
     """Return the rate of `messages` or `bytes`; with updates, in the time of their sending."""
-    if result.updates_sent and result.load:
+    if figure_of(result, "updates_sent") and result.load:
         return _of_load(counter, result)
-    total = _gossip(getattr(result, counter), getattr(result, f"app_{counter}"))
+    total = _gossip(getattr(result, counter), figure_of(result, f"app_{counter}"))
     return _per_node_second(total, result)
 
 
@@ -106,6 +106,10 @@ def _of_membership(value: float | None, result: Result) -> float | None:
     return value if result.has_membership and not result.app_errors else None
 
 
+def _negated(flag: float | None) -> bool | None:
+    return None if flag is None else not flag
+
+
 def _faulty_flaps(result: Result) -> int:
     return sum(one.fault_node == one.node for one in result.flap_episodes)
 
@@ -115,8 +119,8 @@ def _unended_column(figure: Figure) -> str:
 
 
 def _declared(*fields: str) -> dict[str, Measure]:
-    """Return the measures of these figures of a result, by column."""
-    figures = {field: declared_figures()[field] for field in fields}
+    """Return the measures of these figures of a result, by column, if their features exist."""
+    figures = {field: figure for field in fields if (figure := declared_figures().get(field))}
     return {
         figure.column or field: Measure(
             figure.heading or figure.label,
@@ -135,7 +139,8 @@ def _unended(
     field: str, about: str = "runs in which its end was not observed"
 ) -> dict[str, Measure]:
     """Return the measure that says whether a figure is only a lower bound, by column."""
-    figure = declared_figures()[field]
+    if (figure := declared_figures().get(field)) is None:
+        return {}
 
     def read(result: Result) -> bool | None:
         return None if getattr(result, field) is None else getattr(result, figure.lower_bound)
@@ -199,13 +204,15 @@ _DEFINED: Mapping[str, Measure] = {
         "lost data",
         Quantity.FRACTION,
         "runs in which a check found a lost or duplicated write, or a stale read",
-        lambda result: None if result.write_outage_s is None else result.lost_data,
+        lambda result: (
+            None if figure_of(result, WRITE_OUTAGE) is None else figure_of(result, LOST_DATA)
+        ),
     ),
     UNRECOVERED: Measure(
         "not recovered",
         Quantity.FRACTION,
         "runs that ended without a leader, or with writes failing",
-        lambda result: None if result.recovered is None else not result.recovered,
+        lambda result: _negated(figure_of(result, "recovered")),
     ),
     UNCONVERGED: Measure(
         "not converged",
@@ -218,7 +225,7 @@ _DEFINED: Mapping[str, Measure] = {
         "lost quorum",
         Quantity.FRACTION,
         "runs in which too few voters caused an outage",
-        lambda result: result.lost_quorum,
+        lambda result: figure_of(result, LOST_QUORUM),
     ),
     **_declared("write_outage_count", OUTAGE_TOTAL),
     HEALTHY_FLAPS: Measure(

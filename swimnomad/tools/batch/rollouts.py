@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from swimnomad.base.prose import all_of, plural
 from swimnomad.products.catalog import product_named
 from swimnomad.scenario.facts.events import Outcome
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, figure_of, figures_in
 
 
 def rollout_outcome(result: Result) -> Outcome:
@@ -13,13 +13,9 @@ def rollout_outcome(result: Result) -> Outcome:
 
     A cluster without Raft or a ring has no quorum, and must have no flap instead.
     """
-    if result.recovered is not None:
-        is_harmed = not result.recovered
-    elif result.ring_write_outage_s is not None:
-        is_harmed = bool(result.ring_outages)
-    else:
-        is_harmed = result.flaps > 0
-    if is_harmed or result.all_down_s or result.lost_quorum or result.outcome == "failed":
+    kept_quorum = _kept_quorum(result)
+    is_harmed = result.flaps > 0 if kept_quorum is None else not kept_quorum
+    if is_harmed or result.all_down_s or result.outcome == "failed":
         return "failed"
     return "unknown" if _why_unknown(result) else "passed"
 
@@ -38,12 +34,18 @@ def describe_safety(results: Sequence[Result]) -> str:
     return f"the rollout was safe in {runs(total)}"
 
 
+def _kept_quorum(result: Result) -> bool | None:
+    return next(
+        (one.kept_quorum for one in figures_in(result) if one.kept_quorum is not None), None
+    )
+
+
 def _why_unknown(result: Result) -> str:
     """Return why a run without harm does not prove a rollout safe; empty if it does."""
     product = product_named(result.product) if result.product else None
     # With Raft, the quorum decides whether the cluster serves requests.
-    if product and product.app_gossip and result.recovered is None:
+    if product and product.app_gossip and _kept_quorum(result) is None:
         return f"{product.title} also gossips {product.app_gossip}, and that is not simulated"
-    if product and product.dskit and result.ring_write_outage_s is None:
+    if product and product.dskit and figure_of(result, "ring_write_outage_s") is None:
         return f"{product.title} had no ring with a quorum, by which to judge it"
     return "; ".join(f"`{check.name}`: {check.measured}" for check in result.deciding_checks)

@@ -5,12 +5,13 @@ from collections.abc import Collection, Iterator, Sequence
 from swimnomad.base.prose import plural
 from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.results.executed import describe_timings
-from swimnomad.scenario.results.result import Result, SkippedTime, WriteOutage
+from swimnomad.scenario.results.measures import all_figures
+from swimnomad.scenario.results.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.harm import harms_in
 from swimnomad.tools.batch.rollouts import describe_safety
 from swimnomad.tools.batch.sample import Sample, sample_of
-from swimnomad.tools.batch.statistics import Estimate, nearest_rank
+from swimnomad.tools.batch.statistics import Estimate
 
 
 def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> Iterator[str]:
@@ -19,8 +20,9 @@ def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> It
     if is_rollout:
         yield _sentence(describe_safety(results))
     yield from harm_sentences(sample) or [f"No harm was observed in {plural(len(results), 'run')}."]
-    for details in (_writes, _leaders, _clients, _flaps):
-        yield from details(results)
+    for kind in all_figures():
+        yield from kind.describe_runs([(run.seed, run.of(kind)) for run in results])
+    yield from _flaps(results)
     if failed := [run.failed_members for run in results if run.failed_members]:
         most = ("" if min(failed) == max(failed) else "up to ") + plural(max(failed), "member")
         runs = f"{len(failed):,} of {plural(len(results), 'run')}"
@@ -55,46 +57,6 @@ def show_interval(found: Estimate) -> str:
     return f"{value} ({show_seconds(found.low)} to {show_seconds(found.high)})"
 
 
-def _clients(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a sentence on Nomad's clients, if the runs have any."""
-
-    def span(counts: Sequence[int]) -> str:
-        low, high = min(counts), max(counts)
-        return f"{low:,}" if low == high else f"{low:,} to {high:,}"
-
-    if downs := [run.clients_down for run in results if run.clients_down is not None]:
-        running = [run.running_clients_down or 0 for run in results]
-        yield f"Clients marked down per run: {span(downs)}; while running: {span(running)}."
-
-
 def _flaps(results: Sequence[Result]) -> Iterator[str]:
     if flaps := [one for run in results for one in run.flap_episodes if not one.across_partition]:
         yield f"In {plural(len(results), 'run')}, {describe_flaps(flaps)}."
-
-
-def _leaders(results: Sequence[Result]) -> Iterator[str]:
-    if changes := [run.leader_changes for run in results if run.leader_changes]:
-        runs, total = plural(len(results), "run"), plural(sum(changes), "leader change")
-        yield f"{len(changes):,} of {runs} had a new election, with {total} in all."
-
-
-def _writes(results: Sequence[Result]) -> Iterator[str]:
-    """Yield the outages of each `write` step if there are several, and a typical reason."""
-    by_step: dict[tuple[str, str | None], list[WriteOutage]] = {}
-    for run in results:
-        for one in run.write_outages:
-            by_step.setdefault((one.step, one.source), []).append(one)
-    for (step, source), outages in by_step.items() if len(by_step) > 1 else ():
-        seconds = [one.outage_s for one in outages]
-        bound = "at least " if any(one.is_lower_bound for one in outages) else ""
-        median, worst = (bound + show_seconds(nearest_rank(seconds, share)) for share in (0.5, 1))
-        whose = f"from {source} in step {step}" if source else f"in step {step}"
-        yield (
-            f"The longest write outage {whose} was {median} in the median run, and {worst} in the"
-            " worst."
-        )
-    reasoned = [(one, run.seed) for run in results for one in run.write_outages if one.reason]
-    if reasoned:
-        reasoned.sort(key=lambda pair: pair[0].outage_s)
-        typical, seed = reasoned[(len(reasoned) - 1) // 2]
-        yield f"In a typical outage (seed {seed}), {typical.reason}."

@@ -30,6 +30,7 @@ from functools import cache, lru_cache
 from statistics import fmean
 
 from swimnomad.base.names import Value
+from swimnomad.base.quantiles import nearest_rank
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054
@@ -59,13 +60,6 @@ def wilson_interval(successes: int, count: int) -> tuple[float, float]:
     middle = (rate + z2 / (2 * count)) / (1 + z2 / count)
     spread = Z / (1 + z2 / count) * math.sqrt(rate * (1 - rate) / count + z2 / (4 * count * count))
     return max(middle - spread, 0.0), min(middle + spread, 1.0)
-
-
-def nearest_rank(values: Sequence[float], share: float) -> float:
-    """Return the nearest-rank quantile of `values`, or NaN if there are none."""
-    if not values:
-        return math.nan
-    return sorted(values)[max(math.ceil(share * len(values)) - 1, 0)]
 
 
 def percentile(values: Sequence[float], share: float) -> Estimate:

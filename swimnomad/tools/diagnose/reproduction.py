@@ -12,7 +12,8 @@ from swimnomad.products.logs.lines import parse_line
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.incident import Incident, incident_of

@@ -7,7 +7,8 @@ lazy from distributed import Worker
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.capacity import free_bytes, limit_memory, memory_problems
+from swimnomad.scenario.files.capacity import backend_problems, free_bytes, limit_memory
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import is_compiler_disabled
 from swimnomad.tools.engines.dask_connection import Notify
@@ -29,7 +30,7 @@ def own_resources(on: str, dask_worker: Worker) -> Resources:
     """Return a worker's resources for runs on a simulator. `Client.run` passes the worker."""
     limit_memory(dask_worker.memory_manager.memory_limit)
     numba_error = ""
-    if on == "model" and not is_compiler_disabled():
+    if capabilities(on).is_approximate and not is_compiler_disabled():
         try:
             import numba  # noqa: F401 - only to find out whether it is there
         except Exception as error:
@@ -49,7 +50,7 @@ def check_resources(
         return
     smallest = min(workers, key=lambda name: workers[name].free_bytes)
     for scenario in scenarios:
-        for problem in memory_problems(scenario, on, workers[smallest].free_bytes):
+        for problem in backend_problems(scenario, on, workers[smallest].free_bytes):
             raise UsageError(f"{scenario.name} on Dask worker {smallest}: {problem.text}")
     if uncompiled := [name for name, one in workers.items() if one.numba_error]:
         notify(

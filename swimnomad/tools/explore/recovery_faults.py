@@ -8,9 +8,10 @@ from typing import Any, Literal
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency
+from swimnomad.features.servers import steps as servers
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster
 from swimnomad.scenario.spec.quantities import Targets
-from swimnomad.scenario.steps import boots, links, machines, nodes, requests, servers
+from swimnomad.scenario.steps import boots, links, machines, nodes, requests
 from swimnomad.scenario.steps.base.step import StepKind
 
 LENGTHS = (0.3, 2.0, 6.0, 25.0)
@@ -99,10 +100,10 @@ def _partition(draft: Draft) -> list[StepKind]:
 def _disk(draft: Draft) -> list[StepKind]:
     faults: list[dict[str, Any]] = [{"slow": 0.3}, {"frozen": True}, {"full": True}]
     if draft.pick(True, False):
-        return [machines.DiskStep(draft.target, lasting=draft.length, **draft.pick(*faults))]
+        return [servers.DiskStep(draft.target, lasting=draft.length, **draft.pick(*faults))]
     crash: DiskCrash = "tear" if draft.rng.random() < 0.3 and draft.may_lose_disk() else "lose"
     target = draft.target if crash == "tear" else draft.some(1)
-    return [machines.DiskStep(target, crash, slow=0.02, lasting=draft.length)]
+    return [servers.DiskStep(target, crash, slow=0.02, lasting=draft.length)]
 
 
 def _skew(draft: Draft) -> list[StepKind]:

@@ -12,8 +12,10 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from swimnomad.features.servers import steps as servers
+from swimnomad.features.servers.access import RaftEvent
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.steps import boots, links, nodes, requests, servers
+from swimnomad.scenario.steps import boots, links, nodes
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.tools.explore.recovery_faults import LENGTHS, Draft, random_fault
@@ -24,7 +26,7 @@ REACTION_MAX = 0.035
 """Maximum seconds from a Raft event to the fault that follows it."""
 LAG = 4.0
 """Seconds that are usually enough for an election and some writes."""
-EVENTS: tuple[servers.RaftEvent, ...] = ("election", "leader", "peers")
+EVENTS: tuple[RaftEvent, ...] = ("election", "leader", "peers")
 COMMON = ("kill", "partition", "empty-data", "new-address", "other-address")
 """Each run has two of these kinds, since most bugs need a lagging server or a changed identity."""
 COMPOSE_SETTINGS: Mapping[str, object] = {
@@ -106,7 +108,7 @@ class _Schedule:
 
     def add_writes(self, seconds: float, after: float = 0.0) -> None:
         """Add writes, which continue during the next steps."""
-        self._add([requests.WriteStep(rate=4, lasting=seconds)], after)
+        self._add([servers.WriteStep(rate=4, lasting=seconds)], after)
 
     def _add_after_wait(self, kind: str, name: str, wait: float) -> None:
         faults = self._prepare(kind, name)
@@ -120,7 +122,7 @@ class _Schedule:
         self.steps.append(TimedStep(servers.AwaitRaftStep(self._draft.pick(*EVENTS)), id=step_id))
         self._add(faults, self._draft.pick(0.0, self._reaction()))
 
-    def _add_silent_crash(self, event: servers.RaftEvent) -> None:
+    def _add_silent_crash(self, event: RaftEvent) -> None:
         """Kill a server after an event, with entries on its disk that it could not send."""
         step_id = f"event-{len(self.steps)}"
         target = (f"of {step_id}",)

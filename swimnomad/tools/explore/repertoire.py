@@ -5,7 +5,7 @@ from collections.abc import Collection
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
-from swimnomad.scenario.expect.programs import FinishedCheck, with_test_check
+from swimnomad.features.apps.checks import FinishedCheck, with_test_check
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import Expectation

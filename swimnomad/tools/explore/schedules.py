@@ -16,6 +16,7 @@ from typing import Literal
 import msgspec
 
 from swimnomad.base.faults import Latency
+from swimnomad.features.servers import steps as servers
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster
@@ -232,12 +233,12 @@ def _disk(draft: ScheduleDraft) -> StepKind | None:
     crashes: tuple[DiskCrash, ...] = ("keep", "lose", "lose", "lose", "tear")
     crash = draft.rng.choice(crashes)
     is_full = draft.rng.random() < 0.1
-    return machines.DiskStep(draft.some(), crash=crash, full=is_full, slow=draft.delay())
+    return servers.DiskStep(draft.some(), crash=crash, full=is_full, slow=draft.delay())
 
 
 def _write(draft: ScheduleDraft) -> StepKind | None:
     lasting = round(draft.rng.uniform(*WINDOW) * draft.scale, 1)
-    return requests.WriteStep(rate=draft.rng.randint(1, WRITE_RATE_MAX), lasting=lasting)
+    return servers.WriteStep(rate=draft.rng.randint(1, WRITE_RATE_MAX), lasting=lasting)
 
 
 TROUBLE: Mapping[str, Draw] = frozendict(
@@ -343,7 +344,7 @@ def random_scenario(
 
 
 def _expected(cluster: ScenarioCluster) -> tuple[Expectation, ...]:
-    if cluster.declares_members or cluster.app:
+    if cluster.declares_members or cluster.runs_function:
         return (CONVERGES,)
     return () if cluster.runs_commands else EXPECTED
 

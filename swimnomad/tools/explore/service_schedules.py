@@ -17,7 +17,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.expect.programs import FinishedCheck
+from swimnomad.features.apps.checks import FinishedCheck
 from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.steps import boots, links, nodes
 from swimnomad.scenario.steps.base.scenario import Scenario

@@ -18,6 +18,7 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
+from swimnomad.features.apps.keys import AppKeys
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
@@ -41,7 +42,7 @@ PROGRAM_RUNS_MAX = 40
 """The same with programs, whose runs take many times longer."""
 SHARES = (1.0, 0.5, 0.1)
 _FIXED_FIELDS = (
-    *("nodes", "regions", "app_dir", "app_loop", "app_members"),
+    *("nodes", "regions"),
     *("program", "programs", "kind"),
 )
 """The fields of a cluster that say what is being tested."""
@@ -350,7 +351,8 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
     for name in (overrides := scenario.cluster.overrides):
         fewer = {key: value for key, value in overrides.items() if key != name}
         yield replace(scenario, cluster=replace(scenario.cluster, overrides=fewer))
-    usual = ScenarioCluster(product=scenario.cluster.product, app=scenario.cluster.app)
+    app = scenario.cluster.of(AppKeys)
+    usual = ScenarioCluster(product=scenario.cluster.product, feature_keys=(app,))
     for field in ScenarioCluster.__struct_fields__:
         if field not in _FIXED_FIELDS and getattr(scenario.cluster, field) != getattr(usual, field):
             cluster = replace(scenario.cluster, **{field: getattr(usual, field)})

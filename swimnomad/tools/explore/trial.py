@@ -8,14 +8,16 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
+from swimnomad.features.apps.checks import FinishedCheck
+from swimnomad.features.apps.facts import Applications
+from swimnomad.features.servers.checks import NoLostWritesCheck
+from swimnomad.features.servers.history import History, KeyAccess
+from swimnomad.features.servers.linearizability import judge_registers
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.expect.linearizability import judge_registers
-from swimnomad.scenario.expect.programs import FinishedCheck
-from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.history import KeyAccess
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.isolation import isolated
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.repeatability import Trace
@@ -147,8 +149,8 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
             if not (one.problem and cut_short)
         ),
         has_membership=facts.lists.has_membership,
-        tests_end=max(facts.apps.finished.values()) if tests and all(tests) else None,
-        logged_errors=facts.apps.logged,
+        tests_end=max(facts.of(Applications).finished.values()) if tests and all(tests) else None,
+        logged_errors=facts.of(Applications).logged,
         has_stayed_down=unpromised == {UNRECOVERED},
         is_excessive_failure=bool(unpromised - {UNRECOVERED}),
     )
@@ -169,7 +171,7 @@ def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenIn
     for found in backend.invariants.violations if backend.invariants else ():
         is_promised = found.invariant not in excusable or found.time < safe_until
         yield BrokenInvariant(found.invariant, str(found)), is_promised
-    if broken := unexplained(run.facts.history.registers):
+    if broken := unexplained(run.facts.of(History).registers):
         yield broken, safe_until == math.inf
     for check in result.checks:
         if check.name == LOST_WRITES and not check.passed and result.lost_data:

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural
+from swimnomad.features.apps.isolation import CAN_ISOLATE
 from swimnomad.scenario.expect.nodes import NEVER_DUE
 from swimnomad.scenario.results.executed import describe_timings
-from swimnomad.scenario.running.isolation import CAN_ISOLATE
 from swimnomad.scenario.running.repeatability import USUAL_CAUSES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.settings import profile_of
@@ -52,7 +52,9 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield f"ended early, first at {report.first_cut_short}"
     if report.undecided:
         yield f"not evaluated: convergence, because {NEVER_DUE}"
-    yield from describe_timings([(cluster.product, None if cluster.app else profile_of(cluster))])
+    yield from describe_timings(
+        [(cluster.product, None if cluster.runs_function else profile_of(cluster))]
+    )
     if report.repertoire and report.runs:
         if cluster.runs_own_code and not report.found:
             yield from _coverage(report, report.repertoire, cluster)
@@ -93,9 +95,9 @@ def _coverage(
 ) -> Iterator[str]:
     yield f"checked: {listed(_claims_about_code(repertoire, cluster))}"
     if not repertoire.tests:
-        remedy = "a `finished` check" if cluster.app else "a program with `test: true`"
+        remedy = "a `finished` check" if cluster.runs_function else "a program with `test: true`"
         yield f"not checked: that the application still works after a fault; add {remedy}"
-    if cluster.app and not CAN_ISOLATE:
+    if cluster.runs_function and not CAN_ISOLATE:
         yield "not isolated: on this platform, runs share the modules that the app imports"
     if report.logged_errors:
         yield f"logged: {plural(report.logged_errors, 'exception')}, which faults may cause"

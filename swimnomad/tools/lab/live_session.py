@@ -21,7 +21,7 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.attach.backend import AttachedBackend
 from swimnomad.scenario.files.validate import can_overlap
-from swimnomad.scenario.run import real_agents, real_run
+from swimnomad.scenario.launching.agents import real_agents, real_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.steps.base.scenario import Scenario

@@ -9,6 +9,7 @@ import trio
 from swimnomad.base.names import Address
 from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.guard import Guard
 from swimnomad.tools.lab.server import create_lab
@@ -54,7 +55,7 @@ async def run_lab(
 
 
 def _session(scenario: Scenario, on: str, seed: int, running: RunningCluster | None) -> LabSession:
-    if on == "sim":
+    if capabilities(on).is_simulated:
         return SimSession(scenario, seed)
     return LiveSession(scenario, seed, running)
 

@@ -9,20 +9,21 @@ import trio.lowlevel
 
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
+from swimnomad.features.servers.checks import LeaderCheck
 from swimnomad.protocol.cluster_events import RunEvent, RunObserver
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
-from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.masking import shareable_yaml
-from swimnomad.scenario.files.programs import without_programs
-from swimnomad.scenario.results.app_failures import lacks_member_lists
+from swimnomad.scenario.files.real_programs import without_programs
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.results.user_failures import lacks_member_lists
 from swimnomad.scenario.running.playing import Player
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import DEFAULT, capabilities
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.sim_stage import MOMENT
@@ -60,7 +61,7 @@ async def save(stage: Stage, name: str = "") -> str:
             kept.append(one if one in scenario.expect else _narrowed(one, after))
     # Rerun with the tighter limits: a failure event may have become moot only much later.
     kept = [one for one, _ in await _passing(scenario, kept, stage)]
-    where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
+    where = "" if stage.backend.name == DEFAULT else f" --on {stage.backend.name}"
     if stage.scenario.attached:
         where = " --attach TARGET"
     comment = (

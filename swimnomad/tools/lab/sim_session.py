@@ -369,7 +369,7 @@ class SimSession(LabSession):
 
 async def _make(scenario: Scenario, seed: int) -> SimStage:
     """Create a simulation without blocking the server; 1,000 nodes take seconds to set up."""
-    if scenario.cluster.app:  # Its nodes cannot move to another thread.
+    if scenario.cluster.runs_function:  # Its nodes cannot move to another thread.
         return SimStage(scenario, seed)
     return await trio.to_thread.run_sync(SimStage, scenario, seed)
 

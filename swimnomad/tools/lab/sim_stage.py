@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.run import simulated_run
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import run_to_end

@@ -12,7 +12,7 @@ import msgspec
 
 from swimnomad.scenario.facts.faults import Links
 from swimnomad.scenario.files.loader import read_step
-from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run

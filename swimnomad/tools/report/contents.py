@@ -11,14 +11,15 @@ from typing import get_args
 import msgspec
 
 from swimnomad.base.prose import plural, times
+from swimnomad.base.quantiles import nearest_rank
+from swimnomad.features.servers.figures import WriteOutage
 from swimnomad.scenario.expect.flap_text import describe_cause, describe_fault
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.results.measures import Quantity
-from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Detection, WriteOutage, declared_figures
+from swimnomad.scenario.results.result import Detection, declared_figures
+from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
-from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.report.effects import Effect, effects_of, show_range
 from swimnomad.tools.report.record import (
     LeadsLine,

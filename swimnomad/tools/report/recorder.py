@@ -14,6 +14,7 @@ import msgspec
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError, error_text
+from swimnomad.features.servers.history import AccessOutcome, KeyAccess, OperationEnded
 from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
@@ -45,7 +46,6 @@ from swimnomad.scenario.facts.events import (
     ShownPacket,
     StartedConverged,
 )
-from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess, OperationEnded
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH, QueueDepthSeen
 from swimnomad.scenario.results.result import RunEnded, flat_fields
 from swimnomad.scenario.spec.capabilities import capabilities

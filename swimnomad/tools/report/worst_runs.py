@@ -8,8 +8,7 @@ from bisect import insort
 from collections import Counter
 from collections.abc import Callable, Mapping
 
-from swimnomad.scenario.results.availability import was_unavailable
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, figure_of, figures_in
 
 FAILED_MAX = 100
 """Maximum number of failed runs to keep, lowest seeds first; a report can be 3 MB."""
@@ -29,14 +28,19 @@ def _slowness(result: Result) -> float | None:
     return seconds if seconds is not None and seconds >= SLOW else None
 
 
+def _write_outage(result: Result) -> float | None:
+    was_unavailable = any(figures.was_unavailable for figures in figures_in(result))
+    return figure_of(result, "write_outage_s") if was_unavailable else None
+
+
 REASONS: Mapping[str, Callable[[Result], float | None]] = {
     "failed": lambda result: -result.seed if result.outcome == "failed" else None,
     "unknown": lambda result: -result.seed if result.unknown else None,
     "flaps": lambda result: result.flaps or None,
     "false positives": lambda result: result.false_positives or None,
-    "leader changes": lambda result: result.leader_changes or None,
-    "no leader": lambda result: result.leaderless_s or None,
-    "write outage": lambda result: result.write_outage_s if was_unavailable(result) else None,
+    "leader changes": lambda result: figure_of(result, "leader_changes") or None,
+    "no leader": lambda result: figure_of(result, "leaderless_s") or None,
+    "write outage": _write_outage,
     "slow detection": lambda result: result.detection.max_s,
     "slow convergence": _slowness,
     "close call": _closest,

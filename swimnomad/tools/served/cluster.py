@@ -16,8 +16,8 @@ from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
-from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
+from swimnomad.scenario.facts.nodes import ClientLifeChanged
+from swimnomad.scenario.launching.building import DEFAULTS, RunOptions, build_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
@@ -37,7 +37,7 @@ from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.api.api import SimApi
 from swimnomad.tools.served.api.listeners import Listeners
 from swimnomad.tools.served.api.rpc_ports import RpcPort
-from swimnomad.tools.served.gossip.backend import ServedBackend
+from swimnomad.tools.served.gossip.backend import ServedBackend, ServedServers
 from swimnomad.tools.served.gossip.connections import CONNECTIONS_MAX
 from swimnomad.tools.served.gossip.gateway import GossipGateway
 from swimnomad.tools.served.gossip.options import PortOptions
@@ -85,8 +85,12 @@ class ServedCluster:
         self.speed, self.pacer = speed, RealTimePacer()
         self.names = dict.fromkeys(scenario.cluster.all_places)
         self.on_boot: Callable[[SimAgent], None] = lambda _: None
+        kind = ServedServers if scenario.cluster.raft else ServedBackend
         self.run = build_run(
-            scenario, seed, options, partial(ServedBackend, seed=seed, tags=ports.tags)
+            scenario,
+            seed,
+            options,
+            partial(kind, seed=seed, tags=ports.tags),
         )
         self.backend = self.run.backend
         self._world = world = self.backend.world
@@ -118,7 +122,8 @@ class ServedCluster:
             backend.complete(self.run.open())
             if not self.run.stream.is_watched:
                 backend.stop_recording()
-                self.run.loop.outages.stop()
+                for overseer in self.run.overseers:
+                    overseer.stop()
             backend.tasks.advance(backend.now + SETTLE_SECONDS)
             if scenario.has_outside:
                 backend.gateway = GossipGateway(
@@ -197,6 +202,7 @@ class ServedCluster:
         self._assign(name, host)
         self.names[name] = None
         if is_client:
+            assert isinstance(self.backend, ServedServers), "clients need servers"
             self.run.stream.emit(ClientLifeChanged(self.backend.now, name, "running"))
             self.backend.client_nodes.start(name, as_ready=True)
         elif name in self.run.facts.nodes.lives:

@@ -13,11 +13,13 @@ from swimnomad.errors import UsageError
 from swimnomad.live.cluster.spec import OWN_FILES
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.raft.config import SERVERS_MAX
-from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
+from swimnomad.scenario.backends.sim.limits import estimate
+from swimnomad.scenario.files.aliases import with_role_names
+from swimnomad.scenario.files.capacity import RESERVE_BYTES, free_bytes
 from swimnomad.scenario.files.loader import load_nodes, read_tree
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -98,13 +100,17 @@ def _problems(scenario: Scenario, on: str) -> Problems:
     elif refusal := _refusal(scenario, on):
         yield refusal
     else:
-        yield from (one for one in problems(scenario, on) if on == "sim" or not one.is_about_runs)
+        yield from (
+            one
+            for one in problems(scenario, on)
+            if capabilities(on).is_simulated or not one.is_about_runs
+        )
         yield from _name_problems(scenario.cluster, on)
 
 
 def _refusal(scenario: Scenario, on: str) -> Problem | None:
     cluster = scenario.cluster
-    if cluster.app or cluster.kind or cluster.main_program != OWN_AGENT:
+    if cluster.runs_function or cluster.kind or cluster.main_program != OWN_AGENT:
         text = "a local cluster runs only swimnomad's agents; use `swimnomad run`"
         return Problem("cluster", text)
     if cluster.clients and not cluster.definition.has_nomad_core:
@@ -113,7 +119,7 @@ def _refusal(scenario: Scenario, on: str) -> Problem | None:
     if cluster.has_clients:
         text = "a local cluster cannot mix servers with nodes that only gossip"
         return Problem("cluster.servers", text)
-    if on == "sim":
+    if capabilities(on).is_simulated:
         return _memory_refusal(scenario)
     if not cluster.definition.has_nomad_core:
         return Problem("cluster.product", f"{cluster.product} requires --on sim")
@@ -135,8 +141,8 @@ def _memory_refusal(scenario: Scenario) -> Problem | None:
 
 def _name_problems(cluster: ScenarioCluster, on: str) -> Problems:
     """Require names that suit the directory of a real agent, or the log of a simulated node."""
-    most = FILE_NAME_BYTES_MAX - len(".log" if on == "sim" else "")
-    reserved = (OUTSIDE,) if on == "sim" else ("", ".", "..", *OWN_FILES)
+    most = FILE_NAME_BYTES_MAX - len(".log" if capabilities(on).is_simulated else "")
+    reserved = (OUTSIDE,) if capabilities(on).is_simulated else ("", ".", "..", *OWN_FILES)
     for key, name in keyed_names(cluster):
         if name in reserved:
             yield Problem(key, f"the name {name!r} is reserved in a local cluster")

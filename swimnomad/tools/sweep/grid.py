@@ -28,6 +28,7 @@ from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS, accepts_true
 from swimnomad.scenario.files.writing import written_value
+from swimnomad.scenario.spec.capabilities import DEFAULT, approximate_backends, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, cluster_fields
 from swimnomad.scenario.spec.initial_conditions import Adaptation
 from swimnomad.scenario.spec.network import NetworkSpec
@@ -134,7 +135,7 @@ class Grid:
         self._root = read_tree(path, like)
         # Load the plain file first, so that its errors are not blamed on the settings. The settings
         # may, however, replace values that the model does not support.
-        self._written = load_tree(self._root, path, on if on == "sim" else None, like=like)
+        self._written = load_tree(self._root, path, on if on == DEFAULT else None, like=like)
         self._adaptation = None if like else read_adaptation(self._root)
         if self._adaptation:  # Validation has resolved names such as `s3` for the file's own size.
             parsed = load_tree(self._root, path, None)
@@ -506,10 +507,10 @@ def choose_grid(
     if skip_idle:
         return make("sim" if on == "auto" else on, skip_idle=True), ""
     if on != "auto":
-        return make(on), "using the large-cluster model" if on == "model" else ""
+        return make(on), "using the large-cluster model" if capabilities(on).is_approximate else ""
     unchecked = make(None)
     nodes = max(sum(unchecked.scenario(values).cluster.sizes.values()) for values in unchecked)
-    if nodes <= LARGE:
+    if nodes <= LARGE or not approximate_backends():
         return make(), ""
     try:
         grid = _checked(make("model"))

@@ -11,6 +11,7 @@ lazy import numpy as np
 lazy from numpy.typing import NDArray
 
 from swimnomad.base.names import Value
+from swimnomad.base.quantiles import nearest_rank
 from swimnomad.base.texts import printable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import describe_timings
@@ -35,7 +36,7 @@ from swimnomad.tools.batch.measures import (
 )
 from swimnomad.tools.batch.runs_summary import describe_skipping
 from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
-from swimnomad.tools.batch.statistics import Estimate, is_changed, nearest_rank, wilson_interval
+from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
 from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from swimnomad.tools.sweep.grid import Grid, Setting
 

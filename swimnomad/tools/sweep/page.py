@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import prod
 from xml.etree.ElementTree import Element
 
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
 from swimnomad.tools.report.markup import document, tag, with_code
@@ -72,7 +73,10 @@ def sweep_page(
         tag(
             "dl",
             _pair("Combinations", f"{count:,}"),
-            _pair("Simulator", "large-cluster model" if table.backend == "model" else "exact"),
+            _pair(
+                "Simulator",
+                "large-cluster model" if capabilities(table.backend).is_approximate else "exact",
+            ),
             _pair("Seeds", f"{first} to {last}"),
             _pair("Runs", f"{sum(one.runs for one in table.combinations):,}"),
         ),

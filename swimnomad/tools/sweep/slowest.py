@@ -13,7 +13,8 @@ from swimnomad.base.outputs import write_output
 from swimnomad.base.seals import is_output
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.masking import shareable_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.isolation import isolated
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines import Engine

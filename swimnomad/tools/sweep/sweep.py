@@ -8,8 +8,8 @@ from itertools import chain
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.programs import check_commands_allowed
 from swimnomad.scenario.forecast import Forecast, run_cost
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions
 from swimnomad.tools.batch.many import Job, run_job
 from swimnomad.tools.engines import Engine, JobCrashed, WorkerDied
 from swimnomad.tools.sweep.grid import Grid

@@ -276,16 +276,20 @@ def _about_observation(targets: Targets, figures: Figures) -> Iterator[str]:
 def _about_size(best: Scorecard, search: SettingsSearch) -> Iterator[str]:
     """Say which figures come from the model or from a smaller cluster."""
     members, smaller = search.targets.members, search.trials_of(best).storm_members
-    if search.backend == "model":
+    if capabilities(search.backend).is_approximate:
         yield (
             "Crashes, traffic, pauses and single-member stalls were simulated with the"
             f" large-cluster model, using all {members:,} members."
         )
     if smaller < members and search.targets.scenario is None:
         what = "Cluster-wide stalls and " + (
-            "packet loss" if search.backend == "model" else "bursts"
+            "packet loss" if capabilities(search.backend).is_approximate else "bursts"
         )
-        remedy = " Use --on sim to simulate them all." if search.backend == "sim" else ""
+        remedy = (
+            " Use --on sim to simulate them all."
+            if capabilities(search.backend).is_exact_simulator
+            else ""
+        )
         yield (
             f"{what} were simulated with {smaller} members; all {members:,} may have more false"
             f" positives and survive only shorter stalls.{remedy}"

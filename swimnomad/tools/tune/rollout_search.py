@@ -19,8 +19,8 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.loops import map_steps
@@ -293,7 +293,7 @@ class RolloutSearch:
 
         def jobs() -> Iterator[Job]:
             scenario = with_procedure(self._scenario, procedure, self._levers)
-            options = RunOptions(has_journal=False, stops_without_quorum=bool(self._trials))
+            options = RunOptions(has_journal=False, stops_if_hopeless=bool(self._trials))
             for seed in range(self._seed, self._seed + RUNS):
                 if is_dropped:
                     return

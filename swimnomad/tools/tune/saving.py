@@ -8,15 +8,13 @@ import math
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.expect.failures import (
-    ClientsDownCheck,
-    DetectedCheck,
-    FalsePositivesCheck,
-    FlapsCheck,
-)
+from swimnomad.features.clients.checks import ClientsDownCheck
+from swimnomad.features.servers.checks import LeaderChangesCheck
+from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.expect.load import LoadCheck
-from swimnomad.scenario.expect.servers import LeaderChangesCheck
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.network import StallSpec
 from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -63,7 +61,7 @@ def _find_pair(advice: Advice, members_max: int) -> tuple[list[Scenario], bool]:
         pair = [
             _with_targets(advice, name, one, members_max, attempt) for name, one in names.items()
         ]
-        if advice.backend == "model" and targets.scenario:
+        if capabilities(advice.backend).is_approximate and targets.scenario:
             break
         good = run_scenario(pair[0], options=NO_JOURNAL)
         if targets.has_servers:  # Some elections are necessary, as after killing the leader.

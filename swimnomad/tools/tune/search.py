@@ -16,6 +16,7 @@ from typing import Literal, Self
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.sweep.store import RunStore
@@ -349,7 +350,9 @@ class SettingsSearch:
         """Measure the traffic, and derive the causes of false positives."""
         trials, network = self.trials_of(scorecard), self.targets.network
         wanted = [trials.quiet(self._seed(IDLE_SERIES, 0))]
-        if self.backend == "model" and any(one.burst for one in (network, *network.links)):
+        if capabilities(self.backend).is_approximate and any(
+            one.burst for one in (network, *network.links)
+        ):
             wanted.append(trials.quiet(self._seed(IDLE_SERIES, 0), is_for_bursts=True))
         results = self._run(scorecard, wanted)
         scale = self.targets.members / trials.storm_members if len(results) > 1 else 1.0

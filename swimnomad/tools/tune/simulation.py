@@ -13,6 +13,7 @@ import msgspec
 from swimnomad.base.faults import Line
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.leadership import Leadership, LeadershipClaimed
 from swimnomad.protocol.cluster_events import SuspicionResolved
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import NodeSuspected
@@ -23,11 +24,13 @@ from swimnomad.protocol.wire.messages import Suspect
 from swimnomad.scenario.expect.flap_text import fault_noun
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.scenario.facts.leadership import LeadershipClaimed
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.playing import Player
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
@@ -115,7 +118,7 @@ class TrialResult(Value, frozen=True):
 
 def run_trial(trial: Trial) -> TrialResult:
     """Run a trial in this process."""
-    if trial.on == "model" or trial.kind == "crashes":
+    if capabilities(trial.on).is_approximate or trial.kind == "crashes":
         result = run_scenario(
             trial.scenario, trial.seed, RunOptions(on=trial.on, has_journal=False)
         )
@@ -218,7 +221,7 @@ class _WatchedCluster:
         probing, end = cluster.bound(result.nodes).probing, world.now + self._grace
         # Probes that started during the last fault can still fail.
         world.run_for(probing / 2)
-        regions = self._facts.leadership.regions.values()
+        regions = self._facts.of(Leadership).regions.values()
         while world.now < end and not self._facts.flaps.count:
             if self._open <= 0 and all(one.leaderless_since is None for one in regions):
                 break

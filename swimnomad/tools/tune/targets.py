@@ -26,8 +26,8 @@ from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
 from swimnomad.scenario.files.masking import without_keys
 from swimnomad.scenario.files.network_file import read_network
-from swimnomad.scenario.files.programs import for_simulator
 from swimnomad.scenario.files.reading import Reader
+from swimnomad.scenario.files.real_programs import for_simulator
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.network import NetworkSpec, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE, Nodes, Share
@@ -399,7 +399,7 @@ def _load_scenario(path: Path, like: Likeness | None) -> tuple[Scenario, str]:
     """Return a scenario for the simulator, and its file if that describes the same cluster."""
     tree = read_tree(path, like)
     given = load_tree(tree, path, None, like=like)
-    if given.cluster.app:
+    if given.cluster.runs_function:
         raise UsageError(f"{path}: tune does not run cluster.app; remove it, or use sweep")
     on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
     if (scenario := for_simulator(given)) == given:

@@ -13,13 +13,13 @@ from typing import Literal
 import msgspec
 
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.checks import LeaderCheck
 from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.scenario.backends.model.limits import model_network_problems
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.expect.load import LoadCheck
-from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
-from swimnomad.scenario.files.model_vocabulary import model_network_problems
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -67,9 +67,9 @@ def choose_simulator(targets: Targets, on: str) -> str:
     Raises:
         UsageError: If the selected simulator does not support the cluster or its network.
     """
-    if on == "sim" and targets.members > LARGE:
+    if capabilities(on).is_exact_simulator and targets.members > LARGE:
         raise UsageError(f"--on sim: expected at most {LARGE} members, got {targets.members}")
-    if on != "model" and targets.members <= LARGE:
+    if not capabilities(on).is_approximate and targets.members <= LARGE:
         return "sim"
     if targets.scenario is not None:  # This covers its network, whose links may name its zones.
         check_scenario(targets.scenario, "model")
@@ -110,7 +110,9 @@ class Trials:
         self._targets = targets
         self._timings = timings
         self._on = choose_simulator(targets, on)
-        self.storm_members = min(targets.members, LARGE if on == "sim" else STORM_MEMBERS_MAX)
+        self.storm_members = min(
+            targets.members, LARGE if capabilities(on).is_exact_simulator else STORM_MEMBERS_MAX
+        )
         """Cluster size in trials that disturb the whole network."""
         self.crashes_per_run = min(max(targets.members // MEMBERS_PER_CRASH, 1), CRASHES_MAX)
         self._bound = targets.cluster(timings, targets.members).bound(targets.members)
@@ -155,7 +157,9 @@ class Trials:
             # A higher multiplier delays the first election, which must not hide the faults.
             settle = max(given.settle, FIRST_ELECTION * self._timings.raft_multiplier)
             scenario = msgspec.structs.replace(scenario, settle=settle)
-        if self._on == "model":  # It cannot continue a run until the suspicions have ended.
+        if capabilities(
+            self._on
+        ).is_approximate:  # It cannot continue a run until the suspicions have ended.
             duration = given.duration and given.duration + self._bound.detection
             scenario = msgspec.structs.replace(scenario, duration=duration)
         return scenario
@@ -170,7 +174,9 @@ class Trials:
         )
 
     def _needs_sim(self, cause: FalsePositiveCause) -> bool:
-        return cause.is_of_all or (cause.kind == "suspicion" and self._on == "model")
+        return cause.is_of_all or (
+            cause.kind == "suspicion" and capabilities(self._on).is_approximate
+        )
 
     def disturbance(self, cause: FalsePositiveCause, seed: int) -> Trial:
         """Return a run with one disturbance; the network's random stalls may overlap it."""
@@ -194,7 +200,7 @@ class Trials:
         if kind == "stall":
             is_of_one = yours is not None and yours.target != ("*",)
             step = StallStep(lasting=seconds, target=("random" if is_of_one else "*",))
-        if self._targets.scenario is not None and self._on == "sim":
+        if self._targets.scenario is not None and capabilities(self._on).is_exact_simulator:
             if yours is not None:
                 own = msgspec.structs.replace(yours, lasting=seconds, every=None, times=None)
                 # It may refer to another step, or to a node that one starts.
@@ -245,7 +251,7 @@ class Trials:
         counts_bytes: bool = False,
     ) -> Scenario:
         network = self._targets.network
-        if on == "model":
+        if capabilities(on).is_approximate:
             network = _for_model(network)
         elif not has_stalls:
             network = msgspec.structs.replace(network, stalls=())

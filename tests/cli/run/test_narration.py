@@ -27,7 +27,8 @@ from swimnomad.scenario.facts.events import (
 )
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import library_folder
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from tests.cli.cli_support import CommandLine
 
 DEMO = load_scenario(library_folder() / "demo.yaml")

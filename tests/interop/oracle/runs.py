@@ -11,7 +11,8 @@ import msgspec
 
 from swimnomad.protocol.cluster_events import TrafficSampled, ViewChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.interop.oracle.details import Recorder
 
 GO_VARIABLES = {

@@ -10,7 +10,8 @@ namespace without routes, so this needs Linux, `unshare` and Go.
 import argparse
 from tempfile import TemporaryDirectory
 
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.interop.oracle.churn import rows_of
 from tests.interop.oracle.details import QUEUES, SAMPLE_INTERVAL
 from tests.interop.oracle.runs import Experiment, Fault, build_oracle, run_memberlist, scenario_of

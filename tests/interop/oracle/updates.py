@@ -10,7 +10,8 @@ from itertools import accumulate
 
 from swimnomad.features.updates.facts import UpdatesCounted, UpdateStream
 from swimnomad.scenario.facts.queues import Backlog, QueueDepthSeen
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.interop.oracle.churn import rows_of
 from tests.interop.oracle.details import SAMPLE_INTERVAL
 from tests.interop.oracle.runs import Experiment, Updates, run_memberlist, scenario_of

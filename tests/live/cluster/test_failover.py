@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.scenario.facts.history import AccessKind, KeyAccess
+from swimnomad.features.servers.history import AccessKind, KeyAccess
 from tests.live.failover import Journal, freeze_leader, kill_leader
 from tests.live.recording import FIRST, Recording
 from tests.live.server_processes import region_of

@@ -15,6 +15,7 @@ from typing import Any
 
 from swimnomad.base.names import Operation
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.features.servers.sim.invariants import RaftInvariants
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.effects import (
     Answer,
@@ -58,7 +59,6 @@ from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import RaftTimer
-from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.protocol.raft.raft_disk import GENESIS, Disk
 
 Sabotage = Callable[[RaftNode], None]

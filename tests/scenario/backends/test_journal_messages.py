@@ -8,7 +8,8 @@ from swimnomad.protocol.cluster_events import ErrorOccurred, RunEvent
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.facts.events import PacketsCaptured
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 AHEAD = 5000.0
 """Offset of the journal clocks from the run's clock, in seconds."""

@@ -8,11 +8,12 @@ import yaml
 from swimnomad.cli.simulate.tune_files import check_real
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.files.programs import as_configured, for_simulator, program_notes
+from swimnomad.scenario.files.real_programs import as_configured, for_simulator, program_notes
 from swimnomad.scenario.files.schema import scenario_schema
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.scenario.files.test_scenario_schema import Validator

@@ -13,7 +13,8 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts.capped_log import LOG_BYTES_MAX
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_file, run_scenario
 from tests.live.hosts.ordinary_user import ordinary_user
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"

@@ -10,7 +10,8 @@ from swimnomad.products.program import Program
 from swimnomad.scenario.backends.agents.sampling import QueueSampler
 from swimnomad.scenario.facts.samples import Samples
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.scenario.feed import Feed
 from tests.scenario.gossip.runs import burst, converged, scenario_text, text_of
 

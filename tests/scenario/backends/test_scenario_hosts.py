@@ -11,8 +11,9 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 SHIPPED = sorted((Path(__file__).resolve().parents[3] / "scenarios" / "hosts").glob("*.yaml"))
 MIXED = "cluster: {nodes: 4, kind: {serf: [node-3, node-4]}}\n"

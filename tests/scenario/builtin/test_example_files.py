@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
 ANSWERS = {

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.files.programs import without_programs
+from swimnomad.scenario.files.real_programs import without_programs
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
 FILES = [

@@ -10,10 +10,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swimnomad.scenario.expect.servers import LeaderCheck, PeersCheck
+from swimnomad.features.servers.checks import LeaderCheck, PeersCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import check_scenario, load_scenario
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep

@@ -5,10 +5,11 @@ import random
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.features.apps.with_app import with_app
 from swimnomad.scenario.files.loader import load_scenario, read_adaptation, read_tree
 from swimnomad.scenario.files.shipped import find_scenario, library_folder, scenario_names
-from swimnomad.scenario.files.with_app import with_app
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.initial_conditions import JOINS_SKIPPED
 from swimnomad.tools.sweep.grid import Grid, parse_setting
 from tests.cli.cli_support import CommandLine

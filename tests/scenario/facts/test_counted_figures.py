@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.units import show_seconds
 
 BACKENDS = pytest.mark.parametrize("on", ["sim", "model"])

@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 
 STORM = """

@@ -5,8 +5,9 @@ import pytest
 from swimnomad.scenario.expect.flap_text import describe_flaps, flap_rows
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from tests.scenario.feed import Feed
 
 

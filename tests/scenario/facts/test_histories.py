@@ -6,8 +6,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers, take_census
-from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.features.servers.history import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.features.servers.linearizability import HistoryStatus, judge_registers, take_census
 
 DONE, NOT_DONE, UNKNOWN = AccessOutcome.DONE, AccessOutcome.NOT_DONE, AccessOutcome.UNKNOWN
 

@@ -18,13 +18,16 @@ from swimnomad.scenario.facts.faults import FaultInjected, FaultKind, FaultRemov
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.tally import Tally
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import RunOptions, probe_timing
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.figures import figures_of
-from swimnomad.scenario.run import RunOptions, probe_timing, simulated_run
+from swimnomad.scenario.results.reporter import reporters_of
+from swimnomad.scenario.results.result import flat_fields
 from swimnomad.scenario.running.playing import Player
 from tests.scenario.verdicts.scenarios import NODES, scenarios, with_units
 
 SOURCE = Path(swimnomad.__file__).parent
-TOPICS = {name for name in vars(EventStream().facts) if not name.startswith("_")}
+TOPICS = {name for name in vars(EventStream().facts) if not name.startswith("_")} - {"timeline"}
 MUTATORS = {
     *("add", "append", "clear", "difference_update", "discard", "extend", "insert", "pop"),
     *("popitem", "remove", "setdefault", "sort", "update"),
@@ -48,6 +51,11 @@ def path_of(node):
     return []
 
 
+def _without_lookup(path):
+    """Return a path without the call of `facts.of`, whose result is a part of the facts."""
+    return [name for before, name in pairwise(["", *path]) if before != "of"]
+
+
 def writes_in(source):
     """Yield the lines that write to the facts, directly or through a local name for a part."""
     functions = ast.FunctionDef, ast.AsyncFunctionDef
@@ -55,7 +63,9 @@ def writes_in(source):
         aliases = set()
 
         def is_in_facts(path, aliases=aliases):
-            has_topic = any(a.lstrip("_") == "facts" and b in TOPICS for a, b in pairwise(path))
+            has_topic = any(
+                a.lstrip("_") == "facts" and b in {*TOPICS, "of"} for a, b in pairwise(path)
+            )
             return has_topic or (len(path) > 1 and path[0] in aliases)
 
         for node in ast.walk(scope):
@@ -67,7 +77,7 @@ def writes_in(source):
                 )
                 for name, part in pairs:
                     if isinstance(name, ast.Name) and is_in_facts(path := path_of(part)):
-                        aliases.update([] if "[]" in path else [name.id])
+                        aliases.update([] if "[]" in _without_lookup(path) else [name.id])
         for node in ast.walk(scope):
             if isinstance(node, ast.Attribute | ast.Subscript):
                 path = path_of(node)
@@ -81,11 +91,11 @@ def writes_in(source):
     "line",
     [
         "run.facts.nodes.lives[name] = 'left'",
-        "self._facts.raft.lost_quorum |= True",
+        "self._facts.of(RaftStates).lost_quorum |= True",
         "facts.nodes.leaving.add(name)",
         "facts.faults = None",
         "run.facts.apply(event, print)",
-        "a, errors = 1, facts.apps.errors; errors.clear()",
+        "a, errors = 1, facts.user_errors.all; errors.clear()",
     ],
 )
 def test_search_finds_each_kind_of_write(line):
@@ -94,7 +104,7 @@ def test_search_finds_each_kind_of_write(line):
 
 def test_no_module_outside_the_facts_writes_to_them():
     files = [path for path in SOURCE.rglob("*.py") if path.parent != SOURCE / "scenario" / "facts"]
-    use = re.compile(rf"facts\.({'|'.join(TOPICS)}|apply)\b")
+    use = re.compile(rf"facts\.({'|'.join(TOPICS)}|of|apply)\b")
     sources = {path: text for path in files if use.search(text := path.read_text())}
     assert len(sources) > 40
     assert not [f"{path}:{line}" for path, text in sources.items() for line in writes_in(text)]
@@ -102,6 +112,8 @@ def test_no_module_outside_the_facts_writes_to_them():
 
 def state_of(value, seen):
     """Return an object with all that it refers to as plain data, and reject any callback."""
+    if isinstance(value, type):
+        return value
     assert not callable(value), value
     if isinstance(value, str | int | float | None | BaseException):
         return value
@@ -118,7 +130,7 @@ def state_of(value, seen):
             return type(value).__name__
         seen.add(id(value))
         # `Facts` keeps the methods of its own topics.
-        names = TOPICS if isinstance(value, Facts) else vars(value)
+        names = {*TOPICS, "_of_features"} if isinstance(value, Facts) else vars(value)
         return {name: state_of(getattr(value, name), seen) for name in sorted(names)}
     return value
 
@@ -130,14 +142,15 @@ def play(scenario, seed):
 
 
 def replayed(run, events):
-    stream = EventStream(probe_timing(run.scenario))
+    stream = EventStream(probe_timing(run.scenario), features=run.scenario.features)
     for event in events:
         stream.emit(event)
     return stream.facts
 
 
 def figures(run, facts, checks=()):
-    return figures_of(run.scenario, facts, checks, on="sim", seed=run.seed, now=run.backend.now)
+    reporters = reporters_of(run.scenario, facts, run.seed, now := run.backend.now)
+    return figures_of(run.scenario, facts, checks, reporters, on="sim", seed=run.seed, now=now)
 
 
 def assert_events_suffice(scenario, seed):
@@ -145,8 +158,8 @@ def assert_events_suffice(scenario, seed):
     facts = replayed(run, events)
     assert state_of(facts, set()) == state_of(run.facts, set())
     again = figures(run, facts, result.checks)
-    others = {name: getattr(result, name) for name in NOT_FROM_EVENTS}
-    assert msgspec.structs.replace(again, **others) == result
+    others = dict.fromkeys(NOT_FROM_EVENTS)
+    assert flat_fields(again) | others == flat_fields(result) | others
 
 
 @pytest.mark.slow

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from swimnomad.errors import OperationError
+from swimnomad.scenario.backends.sim import limits
 from swimnomad.scenario.files import capacity
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
@@ -35,14 +36,14 @@ def test_oversized_scenario_is_rejected_with_a_resource_estimate(tmp_path):
 def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypatch):
     monkeypatch.setattr(capacity, "free_bytes", lambda: 2e9)
     scenario = load_scenario(written(tmp_path, 10_000, "converged"), "sim")
-    assert capacity.estimate(scenario).memory_bytes == pytest.approx(
+    assert limits.estimate(scenario).memory_bytes == pytest.approx(
         1.38e9, rel=0.1
     )  # Measured value.
 
 
 def test_run_stops_when_out_of_memory(tmp_path, monkeypatch):
     scenario = load_scenario(written(tmp_path, 250, "converged"), "sim")
-    monkeypatch.setattr(capacity, "free_bytes", iter([1e9, 1e8]).__next__)
-    monkeypatch.setattr(capacity, "GUARD_NODE_SECONDS", 25)
+    monkeypatch.setattr(limits, "free_bytes", iter([1e9, 1e8]).__next__)
+    monkeypatch.setattr(limits, "GUARD_NODE_SECONDS", 25)
     with pytest.raises(OperationError, match=r"stopped at 0\.1 s of simulated time"):
         run_scenario(scenario)

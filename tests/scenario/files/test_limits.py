@@ -10,7 +10,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.products.agent_settings import DSKIT_TYPES
 from swimnomad.scenario.files import capacity
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec import limits
 from swimnomad.scenario.spec.settings import DURATION_SETTINGS
 from swimnomad.sim.tcp_packets import TCP_TYPES

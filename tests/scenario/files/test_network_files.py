@@ -15,7 +15,8 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.network_file import network_tree, read_network
 from swimnomad.scenario.files.shipped import find_network, network_names, scenario_names
-from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.wiring import sites_in_turn
 from swimnomad.scenario.steps.base.links import link_rules, standing_rules

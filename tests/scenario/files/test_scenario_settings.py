@@ -14,7 +14,8 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.scenario.backends.compose.project import Project, compose_file, initial_nodes
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.settings import TunedAgent
 

@@ -1,7 +1,8 @@
 """Runs short scenarios for the tests of events, tags, keys and queues."""
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 
 def scenario_text(cluster, *steps, seconds=None, expect=()):

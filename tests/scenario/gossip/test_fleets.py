@@ -9,7 +9,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import LifeChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.targets import matching
 
 on_both = pytest.mark.parametrize("on", ["sim", "model"])

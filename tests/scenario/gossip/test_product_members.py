@@ -8,7 +8,8 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.serf.queues import queue_depth_max
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.scenario.gossip.runs import converged, run, scenario_text
 
 

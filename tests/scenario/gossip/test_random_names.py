@@ -7,7 +7,8 @@ from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.scenario.facts.messages import AgentWarned
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 MOVE = "{after: 2s, restart: {target: node-2, address: new}}"
 SWAP = "{kill: node-3}, {after: 2s, restart: {target: node-2, address-of: node-3}}, restart: node-3"

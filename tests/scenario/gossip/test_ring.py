@@ -6,7 +6,8 @@ from swimnomad.features.ring.settings import ring_settings
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.rollouts import rollout_outcome
 from swimnomad.tools.batch.runs_summary import harm_sentences
 from swimnomad.tools.batch.sample import sample_of

@@ -8,7 +8,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.scenario.gossip.runs import scenario_text
 
 BOTH = pytest.mark.parametrize("on", ["sim", "model"])

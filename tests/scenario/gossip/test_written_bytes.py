@@ -4,7 +4,8 @@ import pytest
 
 from swimnomad.protocol.cluster_events import TrafficSampled
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.testing import local_cluster
 
 PAIR = "product: serf, nodes: 2, start: converged, overrides: {reconnect_interval: 1s}"

@@ -6,12 +6,15 @@ import re
 import msgspec
 import pytest
 
+from swimnomad.features.servers.figures import WriteOutage
+from swimnomad.features.servers.history import AccessKind, AccessOutcome, KeyAccess, Workload
+from swimnomad.features.servers.leadership import Leadership
+from swimnomad.features.servers.outages import write_outages
 from swimnomad.protocol.cluster_events import LeadershipChanged
-from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, Workload
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.outages import write_outages
-from swimnomad.scenario.results.result import Result, WriteOutage
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.run import run_scenario
 from tests.scenario.feed import Feed
 
 RAFT = "cluster: {nodes: 3, raft: true}\n"
@@ -104,7 +107,7 @@ steps:
 
 def test_stale_leadership_claim_is_not_counted_as_an_election():
     feed = Feed("ab")
-    leadership = feed.facts.leadership
+    leadership = feed.facts.of(Leadership)
     for now, node in enumerate("aababb"):
         feed.claim(now, node)
     assert leadership.changes == 1

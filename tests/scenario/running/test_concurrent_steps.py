@@ -2,7 +2,8 @@
 
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 
 def nodes_of(word, steps):

@@ -3,7 +3,8 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 
 NOMAD = "{product: nomad, nodes: 3, raft: true, start: ready}"

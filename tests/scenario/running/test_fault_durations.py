@@ -8,8 +8,9 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 LINK_STEPS = {
     "partition": "{side: node-1, for: 10s}",

@@ -5,7 +5,8 @@ import json
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 
 NOMAD = "{product: nomad, nodes: 3, raft: true, start: ready}"
 BUSY_UNTIL_10S = "rolling: {target: node-4, steps: [loss: {target: each, rate: 1%, for: 10s}]}"

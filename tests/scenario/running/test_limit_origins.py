@@ -3,8 +3,9 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.check_text import check_lines
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 
 PARTITION = "partition: {side: node-1, for: 5s}"
 

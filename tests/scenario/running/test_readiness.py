@@ -3,9 +3,12 @@
 import pytest
 
 from swimnomad.errors import OperationError
+from swimnomad.features.clients.facts import NomadClients
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
 
 KILL = "duration: 40s\nsteps: [{after: converged, kill: node-3}]\n"
@@ -29,7 +32,7 @@ def test_ready_cluster_has_a_leader_voters_and_clients(cluster):
     facts, backend = run.facts, run.backend
     backend.complete(run.open())
     assert facts.lists.converged.wrong == 0
-    assert facts.clients.ready == set(facts.clients.lives)
+    assert facts.of(NomadClients).ready == set(facts.nodes.clients)
     for servers in facts.nodes.groups(facts.nodes.running_servers):
         views = backend.complete(backend.raft_views(servers)).values()
         assert [sorted(view.voters) for view in views] == [servers] * len(servers)

@@ -5,8 +5,8 @@ import json
 import httpx
 import pytest
 
-from swimnomad.scenario.backends.agents.token_calls import ask_for_tokens
-from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
+from swimnomad.features.servers.history import AccessOutcome, TokenAnswer, TokenRequest
+from swimnomad.features.servers.token_calls import ask_for_tokens
 
 CREATE = TokenRequest("create", name="kept-1")
 READ = TokenRequest("read", "acc")

@@ -5,7 +5,8 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.facts.events import RaftViewChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.tools.explore import undone_fixes
 
 THREE = "nodes: 3, raft: true, start: ready"

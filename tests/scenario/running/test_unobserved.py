@@ -2,9 +2,11 @@
 
 import pytest
 
+from swimnomad.features.servers.facts import RaftStates
 from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 
 
@@ -13,7 +15,12 @@ def run_with_silence(check, state, seconds, steps="[]"):
     cluster = "{nodes: 3, raft: true, start: ready}"
     text = f"{{cluster: {cluster}, steps: {steps}, duration: 15s, expect: [{{{check}}}]}}"
     run = simulated_run(load_text(text), 1, NO_JOURNAL)
-    silences, world = Silences(run.stream), run.backend.world
+
+    def forget_view(now, node, state):
+        if state == "raft" and (news := run.facts.of(RaftStates).news(now, node, None)):
+            run.stream.emit(news)
+
+    silences, world = Silences(run.stream, forget_view), run.backend.world
 
     def poll():
         if not 5 < world.now < 5 + seconds:

@@ -8,7 +8,9 @@ from msgspec.structs import replace
 from swimnomad.errors import UsageError
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
 from swimnomad.sim.invariants import INVARIANTS
 from swimnomad.tools.explore.schedules import INVARIANTS_HOLD

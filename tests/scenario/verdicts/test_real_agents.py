@@ -4,7 +4,8 @@ import pytest
 
 from swimnomad.protocol.cluster_events import LifeChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 pytestmark = [pytest.mark.live, pytest.mark.real_clock]
 

@@ -4,7 +4,8 @@ import pytest
 
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.rest import LONG_WAIT, Part
 from tests.scenario.gossip.runs import converged, run, scenario_text
 

@@ -14,10 +14,11 @@ from hypothesis import strategies as st
 from msgspec.structs import astuple
 
 from swimnomad import ExpectationFailed, Simulation
+from swimnomad.features.servers.bounds import election_bound
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, probe_timing, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions, probe_timing
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.reporting import preview
-from swimnomad.scenario.spec.bounds import election_bound
 from swimnomad.scripting.arguments import CheckSpec, python_name
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.recorder import Recorder

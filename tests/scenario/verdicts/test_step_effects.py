@@ -3,7 +3,8 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import result_so_far
 from tests.scenario.gossip.runs import converged, run, scenario_text

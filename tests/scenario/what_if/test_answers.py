@@ -9,7 +9,8 @@ from swimnomad.cli import main
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 CONSUL = "cluster: {product: consul, nodes: 3, raft: true}\n"
 

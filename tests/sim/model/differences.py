@@ -20,7 +20,8 @@ from statistics import fmean, variance
 
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.engines import open_engine
 from tests.cpu_budget import OverBudget, cpu_budget
 from tests.sim.model.mixed_scenarios import SIZES, scenario_text

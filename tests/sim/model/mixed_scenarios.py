@@ -9,8 +9,8 @@ import random
 
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import PRODUCTS, product_named
+from swimnomad.scenario.backends.model.limits import SETTINGS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.model_vocabulary import CHECK_WORDS, SETTINGS, STEP_WORDS
 from tests.properties import random_scenarios
 
 SIZES = (4, 6, 9, 12, 16, 24, 36)
@@ -29,6 +29,17 @@ OVERRIDES = {
     "tombstone_timeout": ["20s"],
 }
 ATTEMPTS_MAX = 200
+STEP_WORDS = (
+    *("start", "kill", "leave", "restart", "replace", "churn", "pause", "resume", "event"),
+    *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling", "broadcast"),
+    *("starve", "join", "tags", "force-leave", "prune"),
+)
+CHECK_WORDS = (
+    *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
+    *("flaps", "health-score", "queues", "event-delivered", "delivered", "stable-queues", "load"),
+    *("unhealthy-entries", "ring-quorum", "leaves-taken-for-crashes"),
+)
+"""What the generator uses. A test requires that this is all that the model accepts."""
 LOAD_WORDS = ("broadcast", "delivered", "stable-queues", "load", "unhealthy-entries", "ring-quorum")
 """The step and the checks that `with_load` adds to a finished draft."""
 FLEET_WORDS = ("starve", "join", "tags", "force-leave", "prune", "leaves-taken-for-crashes")

@@ -17,7 +17,8 @@ from swimnomad.scenario.facts.lists import (
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.tables import CORRECT
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, modelled_run
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.launching.model import modelled_run
 from swimnomad.scenario.running.playing import Player
 from tests.sim.model.mixed_scenarios import scenario_text
 
@@ -91,7 +92,7 @@ def wrong_entries(run):
 @pytest.mark.slow
 @pytest.mark.seeds(40)
 def test_batches_give_the_same_facts_as_single_changes(seed, monkeypatch):
-    monkeypatch.setattr("swimnomad.scenario.run.EventStream", StreamWithCopy)
+    monkeypatch.setattr("swimnomad.scenario.launching.building.EventStream", StreamWithCopy)
     text = scenario_text(seed, (4, 9, 16))
     run = modelled_run(load_text(text, "model"), 1, RunOptions(on="model", has_journal=False))
 

@@ -10,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.model import compiler
 from swimnomad.sim.model.loops import network
 from swimnomad.sim.model_limits import is_compiler_disabled

@@ -4,8 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.products.catalog import PRODUCTS
+from swimnomad.scenario.backends.model.limits import modelled
+from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.model_vocabulary import CHECK_WORDS, STEP_WORDS
+from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import all_steps
 from tests.sim.model import differences
 from tests.sim.model.mixed_scenarios import scenario_text
@@ -20,8 +22,8 @@ def test_number_determines_the_scenario() -> None:
 @pytest.mark.slow
 def test_scenarios_have_every_step_check_and_product() -> None:
     scenarios = [load_text(scenario_text(number)) for number in range(150)]
-    assert {step.word for one in scenarios for step in all_steps(one.steps)} == set(STEP_WORDS)
-    assert {check.word for one in scenarios for check in one.expect} == set(CHECK_WORDS)
+    assert {step.word for one in scenarios for step in all_steps(one.steps)} == set(modelled(STEPS))
+    assert {check.word for one in scenarios for check in one.expect} == set(modelled(CHECKS))
     assert {one.cluster.product for one in scenarios} == {"", *(one.name for one in PRODUCTS)}
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from swimnomad.scenario.files import model_vocabulary
+from swimnomad.scenario.backends.model import limits
 from tests.sim.model.differences import run_on
 
 BOTH = pytest.mark.parametrize("on", ["sim", "model"])
@@ -51,8 +51,8 @@ def test_new_node_among_66000_consul_agents_drops_no_broadcast() -> None:
 @BOTH
 @pytest.mark.parametrize(("nodes", "outcome"), [(12, "passed"), (16, "failed")])
 def test_new_node_discards_a_state_above_the_limit(on, nodes, outcome, monkeypatch) -> None:
-    settings = (*model_vocabulary.SETTINGS, "decompressed_bytes_max")
-    monkeypatch.setattr(model_vocabulary, "SETTINGS", settings)
+    settings = (*limits.SETTINGS, "decompressed_bytes_max")
+    monkeypatch.setattr(limits, "SETTINGS", settings)
     # No push/pull can repair what gossip misses, so it is repeated more often.
     cluster = f"nodes: {nodes}, overrides: {{decompressed_bytes_max: 4000, retransmit_mult: 12}}"
     result = run_start(on, cluster, WHO_LISTS_WHOM)

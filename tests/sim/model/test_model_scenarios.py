@@ -6,9 +6,12 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.files import model_vocabulary as vocabulary
+from swimnomad.scenario.backends.model.limits import SETTINGS, modelled
+from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.steps import STEPS
 from tests.sim.model.mixed_scenarios import MEMBERSHIP_CHECKS
 
 ROOT = Path(__file__).parents[3]
@@ -147,5 +150,5 @@ def test_unsupported_keys_are_rejected(part, text, named) -> None:
 
 def test_manual_lists_all_supported_keys() -> None:
     page = (ROOT / "docs" / "explanation" / "scale.md").read_text()
-    words = vocabulary.STEP_WORDS + vocabulary.CHECK_WORDS + vocabulary.SETTINGS
+    words = (*modelled(STEPS), *modelled(CHECKS), *SETTINGS)
     assert not [word for word in words if f"`{word}`" not in page]

@@ -5,7 +5,8 @@ import pytest
 from swimnomad.scenario.backends.model.names import SAMPLE_MAX, Node, name_samples
 from swimnomad.scenario.backends.model.sizes import message_sizes
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 LONG = "ip-10-120-200-100-payments-prod-eu-west-1-compute-internal"
 

@@ -6,7 +6,8 @@ from reproduce.scale import storms
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import shipped_scenarios
 from swimnomad.scenario.files.storms import storm_of
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 
 BOTH = pytest.mark.parametrize("on", ["sim", "model"])
 CONVERGES = "{converged: , within: 90s}"

@@ -7,8 +7,9 @@ import pytest
 
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.result import Detection, Load, Result
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.compare import (
     AGE_MAX,
     Comparison,

@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.rollouts import rollout_outcome
 from swimnomad.tools.batch.runs_summary import summarize_runs
 from tests.cli.cli_support import CommandLine
@@ -55,7 +56,7 @@ def test_outages_are_counted_and_summed_once_for_overlapping_clients():
 
 def test_run_that_has_lost_its_quorum_can_stop_early():
     rollout = "rollout: {address: new, pause: 10s}"
-    whole, stopped = run(rollout), run(rollout, stops_without_quorum=True)
+    whole, stopped = run(rollout), run(rollout, stops_if_hopeless=True)
     assert rollout_outcome(whole) == rollout_outcome(stopped) == "failed"
     assert stopped.cluster_seconds < whole.cluster_seconds / 2
     assert (stopped.recovered, stopped.write_outage_is_lower_bound) == (None, True)

@@ -9,13 +9,15 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.sim import region as simulated_servers
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
 from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
-from swimnomad.sim.servers import region as simulated_servers
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.explore.recovery_schedules import COMPOSE_SETTINGS
 from swimnomad.tools.explore.repertoire import RECOVERY_FAULTS

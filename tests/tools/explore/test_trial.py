@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from swimnomad.scenario.facts.history import AccessKind, KeyAccess
+from swimnomad.features.servers.history import AccessKind, KeyAccess
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.explore.search import search

@@ -8,7 +8,8 @@ import pytest
 import trio
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import SeesLine
 from swimnomad.tools.report.recorder import Recorder

@@ -6,7 +6,8 @@ import pytest
 import trio
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from tests.tools.lab.page_support import SERVER_TIME, LabTab, open_lab
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.real_clock]

@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_stage import SimStage

@@ -8,7 +8,8 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.scenario.steps.base.scenario import Scenario

@@ -15,7 +15,8 @@ from swimnomad.errors import UsageError
 from swimnomad.live.ipc.codec import pack
 from swimnomad.protocol.serf.coordinates import estimates
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.network import LinkSpec, NetworkSpec, Observed
 from swimnomad.tools.measure import agents

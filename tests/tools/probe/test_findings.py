@@ -6,7 +6,8 @@ import trio
 from swimnomad.cli.simulate.probe import _echo_result
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.probe.request import read_request
 from swimnomad.tools.probe.result import ProbeResult
 from tests.tools.probe.fake_cluster import PORT, US, causes

@@ -15,8 +15,9 @@ from swimnomad.protocol.cluster_events import (
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.facts.events import CheckDecided, PacketsCaptured, StartedConverged
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result, RunEnded
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
 from tests.tools.report.results import UNDECIDED

@@ -11,6 +11,7 @@ from swimnomad.tools.report.axes import nice_step
 from swimnomad.tools.report.distributions import distributions_of
 from swimnomad.tools.report.overview import SQUARES_MAX, RunSet, overview_page, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns
+from tests.figures import with_fields
 from tests.tools.report.page_reader import PageReader
 from tests.tools.report.results import result
 
@@ -80,7 +81,7 @@ def test_flaps_are_counted_by_node_and_their_runs_are_marked() -> None:
 
 def test_overview_headlines_availability_and_highlights_its_worst_run() -> None:
     results = [
-        replace(result(seed), leader_changes=1, leaderless_s=float(seed), failed_members=1)
+        with_fields(result(seed), leader_changes=1, leaderless_s=float(seed), failed_members=1)
         for seed in range(1, 6)
     ]
     runs = run_set(results)
@@ -155,7 +156,7 @@ def test_scenario_list_shows_failures() -> None:
 
 
 def test_intended_effects_of_a_kill_are_not_red() -> None:
-    killed = replace(result(1), failed_members=1, leader_changes=1)
+    killed = with_fields(result(1), failed_members=1, leader_changes=1)
     page = overview_page(run_set([killed, replace(killed, seed=2)]))
     assert page.count("<dd>2 in 2 runs</dd>") == 2
     flapped = overview_page(run_set([replace(killed, flaps=3)]))

@@ -5,9 +5,10 @@ import sys
 
 import pytest
 
-from swimnomad.scenario.facts.history import ANSWER_TIME
+from swimnomad.features.servers.history import ANSWER_TIME
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
     CheckLine,

@@ -18,6 +18,7 @@ from swimnomad.tools.sweep.outcomes import Outcomes, summary_rows
 from swimnomad.tools.sweep.page import sweep_page
 from swimnomad.tools.sweep.tradeoff import tradeoff_chart
 from tests.cli.cli_support import CommandLine
+from tests.figures import with_fields
 from tests.tools.report.page_reader import PageReader
 from tests.tools.report.results import UNDECIDED, result
 
@@ -91,7 +92,7 @@ def run(*, flaps=0, last=None, passed=True, outage=None, recovered=True, **field
             "write_outage_total_s": outage,
             "write_outage_is_lower_bound": not recovered,
         }
-    return replace(result(0, last=last, passed=passed), flaps=flaps, **fields)
+    return with_fields(result(0, last=last, passed=passed), flaps=flaps, **fields)
 
 
 def outcomes_of(*rows):
@@ -255,7 +256,7 @@ def test_shared_failure_leads_the_first_sentence():
 
 
 def test_equal_totals_do_not_hide_a_difference_in_the_longest_outage():
-    split_up = replace(run(outage=10.0), write_outage_s=4.0, write_outage_count=3)
+    split_up = with_fields(run(outage=10.0), write_outage_s=4.0, write_outage_count=3)
     (sentence,) = conclusion_of(table_of(split_up, run(outage=10.0)))
     assert sentence.startswith("With #2, writes stopped for 10 s in the median run")
     assert "; with #1, the longest write outage lasted 4 s in the median run" in sentence
@@ -304,7 +305,7 @@ def test_dead_clusters_are_not_ranked_or_praised():
 
 def test_outage_that_had_not_ended_stays_a_lower_bound():
     ended = run(outage=5.0)
-    unended = replace(ended, write_outage_is_lower_bound=True)
+    unended = with_fields(ended, write_outage_is_lower_bound=True)
     table = outcomes_of([ended] * 9 + [unended], [run(outage=0.0)] * 10).table()
     assert "at least 5 s in the median run, and at least 5 s in the worst" in table.conclusion[0]
     assert table.combinations[0].cell("write_outage_s") == ["≥ 5.00 s", "–", "worst ≥ 5.00 s"]

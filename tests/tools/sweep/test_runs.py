@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines.simulation_code import SIMULATION_PARTS
 from swimnomad.tools.sweep import store as store_module

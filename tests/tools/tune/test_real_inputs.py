@@ -9,7 +9,8 @@ import pytest
 
 from reproduce.calibration import calibrate, random_targets
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch

@@ -21,13 +21,15 @@ from swimnomad.clusters.state.namespace import (
 from swimnomad.errors import OperationError
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps.rollout import rollout_of
 from swimnomad.tools.batch.many import Answer
 from swimnomad.tools.tune.rollout_advice import advise
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
 from swimnomad.tools.tune.rollout_search import FEW_RUNS, RUNS, RolloutSearch
 from tests.cli.cli_support import CommandLine
+from tests.figures import with_fields
 
 CLUSTER = "cluster: {nodes: 3, servers: 3, product: consul}\n"
 ELECTION_MAX = 15
@@ -54,7 +56,7 @@ class OutageEngine:
         for number, job in enumerate(jobs):
             seconds = self._formula(rollout_of(job.scenario), job.scenario.cluster.overrides)
             figures = {"write_outage_s": seconds, "write_outage_total_s": seconds}
-            result = replace(template(), lost_quorum=seconds > ELECTION_MAX, **figures)
+            result = with_fields(template(), lost_quorum=seconds > ELECTION_MAX, **figures)
             yield number, Answer(result, ())
 
 

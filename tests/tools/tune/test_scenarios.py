@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.saving import demonstration

@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.causes import (
     FalsePositiveCause,
     burst_causes,

@@ -19,25 +19,19 @@ from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
-from swimnomad.products.nomad import NOMAD
-from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.fleet import Fleet
-from swimnomad.scenario.backends.agents.token_calls import (
-    ask_for_keys,
-    ask_for_namespaces,
-    ask_for_tokens,
-)
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
+from swimnomad.scenario.backends.shared.feature_parts import FeatureParts
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.backends.shared.quiet_period import observed_parts
-from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
 from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
+from swimnomad.sim.rest import Part
 
 STATUS_TIMEOUT = 0.5
 """Seconds to wait for an agent's status before skipping it, as it may be starved."""
@@ -66,10 +60,13 @@ class AgentsBackend(Backend):
 
     def __init__(self, stream: EventStream, fleet: Fleet, nursery: trio.Nursery) -> None:
         self.name = fleet.backend
-        self._stream, self._facts = stream, stream.facts
+        self.stream, self.facts = stream, stream.facts
         self.fleet = fleet
         self._nursery = nursery
-        self._watch = AgentsWatch(stream, nursery)
+        self.watch = AgentsWatch(stream, nursery)
+        self.spec = ScenarioCluster()
+        self.parts: list[Part] = []
+        self._feature_parts = FeatureParts(self)
         self._busy = BusyMeter()
         self._starving: dict[str, trio.CancelScope] = {}
         self._scheduled: set[trio.CancelScope] = set()
@@ -91,17 +88,26 @@ class AgentsBackend(Backend):
     @property
     def now(self) -> float:
         """Seconds since the cluster was ready."""
-        return self._watch.now
+        return self.watch.now
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all agents, wait until they see each other, and subscribe to their events."""
-        self.parts = list(observed_parts(self, self._facts, cluster))
+        self.parts.append(ObservedGossip(self, self.facts, cluster))
+        self.spec = cluster
+        self._feature_parts.add(cluster.features, cluster)
+        if cluster.runs_own_code:
+            self.parts.append(OwnCode(self, self.facts, cluster))
         await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
         await self._start_watch(cluster)
+        for part in self._feature_parts:
+            await part.open()
+
+    def ability(self, kind: type) -> object:
+        return self._feature_parts.implementing(kind)
 
     async def _start_watch(self, cluster: ScenarioCluster) -> None:
-        await self._watch.start(self.fleet.roster, cluster)
+        await self.watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:
         """Stop all agents, and publish the final traffic and packet events."""
@@ -109,17 +115,17 @@ class AgentsBackend(Backend):
             scope.cancel()
         try:
             with trio.CancelScope(shield=True):
-                await self._watch.finish()
+                await self.watch.finish()
         finally:
             await self.fleet.down()
-        self._watch.publish_packets(self.fleet.journals)
+        self.watch.publish_packets(self.fleet.journals)
 
     def new_alarm(self) -> _Alarm:
         return _Alarm(self)
 
     def inspect_nodes(self) -> None:
         """Raise `ProgramFailed` for the first program that has failed by itself."""
-        self._watch.expire()
+        self.watch.expire()
         for node in self.fleet.roster.members.values():
             if node.failure and not self._has_failed:
                 self._has_failed = True
@@ -174,7 +180,7 @@ class AgentsBackend(Backend):
         return self.fleet.roster.nodes[name]
 
     def _running_own_agents(self) -> list[str]:
-        return [name for name in self._facts.nodes.running if self._node(name).is_own]
+        return [name for name in self.facts.nodes.running if self._node(name).is_own]
 
     def host_of(self, name: str) -> str:
         return self._node(name).host
@@ -185,22 +191,11 @@ class AgentsBackend(Backend):
 
     def short_name(self, member: str) -> str:
         """Return a member's name in the scenario, or the member name if it has none."""
-        return self._watch.names.node_of(member) or member
+        return self.watch.names.node_of(member) or member
 
     async def gossip(self, name: str) -> Any:  # noqa: ANN401 - JSON
         """Return the agent's response to `GET /v1/swimnomad/gossip`."""
         return await self._node(name).call_api("GET", "/v1/swimnomad/gossip")
-
-    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Query the agents' Raft status concurrently, skipping any that do not respond."""
-        views: dict[str, RaftInfo] = {}
-
-        async def ask(name: str) -> None:
-            with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
-                views[name] = await self._watch.raft_view(name)
-
-        await run_for_each(ask, names)
-        return {name: views[name] for name in names if name in views}
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic that each running swimnomad agent has sent since it started."""
@@ -208,7 +203,7 @@ class AgentsBackend(Backend):
         for name in self._running_own_agents():
             async with self._turns[name]:
                 if (
-                    self._facts.nodes.lives[name] == "running"
+                    self.facts.nodes.lives[name] == "running"
                 ):  # A step may have stopped it meanwhile.
                     messages, size = total_sent((await self.gossip(name))["Counters"])
                     usage[name] = Usage(int(messages), int(size))
@@ -216,7 +211,7 @@ class AgentsBackend(Backend):
 
     async def take_samples(self) -> None:
         """Read the agents' queue depths, and the members that they list as leaving."""
-        await self._watch.take_samples()
+        await self.watch.take_samples()
 
     async def collect_warnings(self) -> None:
         """Ask the running agents how many probes succeeded only over TCP."""
@@ -224,9 +219,9 @@ class AgentsBackend(Backend):
         async def ask(name: str) -> None:
             with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
                 count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
-                process = name, self._facts.nodes.ended.get(name)
+                process = name, self.facts.nodes.ended.get(name)
                 before, self._tcp_only[process] = self._tcp_only.get(process, 0), count
-                self._stream.emit(AgentWarned(self.now, "tcp-only-probe", count=count - before))
+                self.stream.emit(AgentWarned(self.now, "tcp-only-probe", count=count - before))
 
         await run_for_each(ask, self._running_own_agents())
 
@@ -235,7 +230,7 @@ class AgentsBackend(Backend):
     async def prepare(self, name: str, settings: NodeSettings) -> None:
         async with self._addressing:
             await self.fleet.add(name, settings)
-        self._watch.add(name)
+        self.watch.add(name)
 
     async def start(
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
@@ -260,7 +255,7 @@ class AgentsBackend(Backend):
                 if new_address:
                     async with self._addressing:
                         await self.fleet.move(name)
-                    self._watch.add(name)
+                    self.watch.add(name)
                 await self.fleet.start(name, settings, wipe=not same_data)
             except ProgramFailed:
                 self._has_failed = True  # The step reports it.
@@ -268,11 +263,11 @@ class AgentsBackend(Backend):
             finally:
                 self._starting.remove(name)
                 self._report_starting()
-            await self._watch.follow(name)
+            await self.watch.follow(name)
 
     def _report_starting(self) -> None:
         if self._starting:
-            self._stream.on_progress(f"waiting for {some_names(self._starting)} to start")
+            self.stream.on_progress(f"waiting for {some_names(self._starting)} to start")
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         addresses = [str(self._node(peer).addresses.serf) for peer in to]
@@ -290,26 +285,26 @@ class AgentsBackend(Backend):
                     await self.fleet.faults.leave(name)
                 finally:
                     self._leaving.remove(name)
-                self._watch.stopped(name)
+                self.watch.stopped(name)
 
         await self.for_each(leave, names)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         step = "prune" if prune else "force-leave"
-        self._watch.leaving.is_possible = True
+        self.watch.leaving.is_possible = True
         await self._node(by).request(step, member=self._node(name).member)
 
     async def kill(self, name: str) -> None:
         async with self._turns[name]:
             await self.feed(name)
             await self.fleet.faults.kill(name)
-            self._watch.stopped(name)
+            self.watch.stopped(name)
 
     async def pause(self, name: str) -> None:
         async with self._turns[name]:
             await self.feed(name)
             await self.fleet.faults.pause(name)
-            self._watch.stopped(name, is_paused=True)
+            self.watch.stopped(name, is_paused=True)
 
     async def resume(self, name: str) -> None:
         async with self._turns[name]:
@@ -326,8 +321,8 @@ class AgentsBackend(Backend):
             return
         reply = await node.request("query", query=query, payload=payload.decode(), relay=str(relay))
         for member in msgspec.json.decode(reply)["Acks"] or ():
-            if subject := self._watch.names.node_of(member):
-                self._stream.emit(MessageArrived(self.now, "query", query, subject))
+            if subject := self.watch.names.node_of(member):
+                self.stream.emit(MessageArrived(self.now, "query", query, subject))
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
         node, operation = self._node(name), action.value.removesuffix("-key")
@@ -341,7 +336,7 @@ class AgentsBackend(Backend):
         """Pause the process repeatedly for a sampled delay, letting it run briefly in between."""
         await self.feed(name)
         scope = self._starving[name] = trio.CancelScope()
-        self._watch.slowed.add(name)
+        self.watch.slowed.add(name)
         rng = random.Random(f"starve {name}")
 
         async def pause_repeatedly() -> None:
@@ -358,7 +353,7 @@ class AgentsBackend(Backend):
 
     async def feed(self, name: str) -> None:
         """End an agent's starvation, if any."""
-        self._watch.slowed.discard(name)
+        self.watch.slowed.discard(name)
         if scope := self._starving.pop(name, None):
             scope.cancel()
             await self.fleet.faults.resume(name)
@@ -382,20 +377,6 @@ class AgentsBackend(Backend):
     def _turn_for_links(self, name: str) -> AbstractAsyncContextManager[None]:
         """Return the lock for a change of link faults, which must not wait for a leave to end."""
         return nullcontext() if name in self._leaving else self._turns[name]
-
-    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
-        """Send a client request to an agent in the background, and pass the reply to `then`."""
-
-        async def send() -> None:
-            then(await self._send_request(self._node(name), request))
-
-        self.do_at(self.now, send)
-
-    async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
-        if node.program.launcher and (url := node.program.launcher.key_values):
-            return await ask_for_keys(node.client, node.url_of(url, {}), request)
-        ask = ask_for_namespaces if node.program.definition is NOMAD else ask_for_tokens
-        return await ask(node.client, node.http_url, request)
 
 
 async def _join_own(node: ProgramNode, addresses: Sequence[str]) -> None:

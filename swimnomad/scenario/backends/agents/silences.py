@@ -1,5 +1,7 @@
 """Records the periods in which a running agent could not be observed."""
 
+from collections.abc import Callable
+
 from swimnomad.scenario.facts.events import ObservedState, Unobserved
 from swimnomad.scenario.facts.lists import NodeUnobserved
 from swimnomad.scenario.facts.stream import EventStream
@@ -11,7 +13,10 @@ SAMPLE_LIFETIME = 3.0
 class Silences:
     """The age of each node's latest sample."""
 
-    def __init__(self, stream: EventStream) -> None:
+    def __init__(
+        self, stream: EventStream, on_silence: Callable[[float, str, ObservedState], None]
+    ) -> None:
+        self._on_silence = on_silence
         self._stream, self._facts = stream, stream.facts
         self._sampled_at: dict[tuple[str, ObservedState], float] = {}
         self._open: set[tuple[str, ObservedState]] = set()
@@ -48,5 +53,4 @@ class Silences:
         self._open.add((node, state))
         period = Unobserved(node, state, round(since, 6), round(now, 6))
         self._stream.emit(NodeUnobserved(now, period))
-        if state == "raft" and (news := self._facts.raft.news(now, node, None)):
-            self._stream.emit(news)
+        self._on_silence(now, node, state)

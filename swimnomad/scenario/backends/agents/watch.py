@@ -12,10 +12,8 @@ from functools import partial
 from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
-from msgspec.structs import replace
 
 from swimnomad.base.names import Address
-from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.http_sources import AgentSource
 from swimnomad.clusters.observing.observer import ClusterObserver
 from swimnomad.clusters.observing.source import (
@@ -34,11 +32,9 @@ from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.backends.agents.sampling import LeavingSampler, QueueSampler
 from swimnomad.scenario.backends.agents.silences import Silences
-from swimnomad.scenario.facts.events import ApiListening
-from swimnomad.scenario.facts.leadership import LeadershipClaimed
+from swimnomad.scenario.facts.events import ApiListening, ObservedState
 from swimnomad.scenario.facts.lists import AddressSeen, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, EventTooOld, MessageArrived
-from swimnomad.scenario.facts.nomad_clients import ClientsListed
 from swimnomad.scenario.facts.samples import SamplingStarted
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -57,6 +53,22 @@ SILENCE_MAX = 30.0
 """Seconds for which a running node may fail to return its member list before the run ends."""
 
 
+class ServerListener:
+    """Receives what agents report of Raft. This base class stands for a cluster without it."""
+
+    def saw_leader(self, at: float, name: str, leader: str | None) -> None:
+        """Take the leader that a node reports."""
+
+    def saw_peers(self, at: float, name: str, view: RaftInfo) -> None:
+        """Take the peers that a server reports."""
+
+    def saw_nothing(self, at: float, name: str) -> None:
+        """Note that a running server has not responded for too long."""
+
+    def stopped(self, at: float, name: str) -> None:
+        """Note that the process of a node has exited."""
+
+
 class AgentsWatch:
     """Watches the agents of one run, from `start` until `finish`.
 
@@ -64,6 +76,7 @@ class AgentsWatch:
         slowed: The nodes that are starved or have a CPU limit, and so may not respond for long.
         followed: The nodes for whose current process `follow` has been called, and has not failed.
         disconnected: The nodes whose event stream has ended, although no step has stopped them.
+        servers: Receives the Raft state of the nodes. Replace it before `start`.
         leaving: The sampler of members that are listed as leaving, from `start` on.
     """
 
@@ -82,9 +95,8 @@ class AgentsWatch:
         self._by_address: dict[Address, str] = {}
         self.names = NodeNames(self._by_member_name.get, self._node_or_address)
         self._suspicion_max = 0.0
-        self._silences = Silences(stream)
-        self._leaders: dict[str, str | None] = {}
-        """The leader that each server has reported last."""
+        self._silences = Silences(stream, self._on_silence)
+        self.servers = ServerListener()
         self._polls: dict[str, trio.CancelScope] = {}
         self._tasks: list[trio.CancelScope] = []
         self._clocks: dict[str, list[float]] = {}
@@ -114,21 +126,15 @@ class AgentsWatch:
         self._emit(ListsDescribed(0.0, has_membership=has_lists, show_suspicions=True))
         self._is_publishing = self._stream.is_watched
         if self._is_publishing:
-            self._tasks.append(self._start_task(self._sample_traffic))
+            self.keep_running(self._sample_traffic)
         for node in nodes:
             self.add(node.name)
-        self._tasks.append(self._start_task(self._poll_addresses))
+        self.keep_running(self._poll_addresses)
         for name in facts.nodes.running:
             with suppress(OperationError) if is_shared else nullcontext():
                 await self.follow(name)
-        self._tasks += [self._start_task(self._queues.run), self._start_task(self.leaving.run)]
-        if facts.clients.lives:
-            self._tasks.append(self._start_task(self._poll_clients))
-        while missing := sorted(facts.clients.lives.keys() - facts.clients.ready):
-            if self.now > SILENCE_MAX:
-                text = f"no leader lists {some_names(missing)} as ready in /v1/nodes"
-                raise OperationError(text, may_have_happened=False)
-            await trio.sleep(POLL_INTERVAL)
+        self.keep_running(self._queues.run)
+        self.keep_running(self.leaving.run)
 
     def add(self, name: str) -> None:
         """Note a member that is new in the roster, or that has a new address."""
@@ -139,7 +145,7 @@ class AgentsWatch:
 
     async def follow(self, name: str) -> None:
         """Record the state of a node's new process and follow it, or raise `OperationError`."""
-        if name in self._facts.clients.lives or name in self._facts.nodes.tests:
+        if name in self._facts.nodes.clients or name in self._facts.nodes.tests:
             return
         node = self._roster.members[name]
         product = node.program.definition
@@ -158,14 +164,14 @@ class AgentsWatch:
 
     def stopped(self, name: str, *, is_paused: bool = False) -> None:
         """Note that a node was paused or has exited."""
-        if name in self._facts.clients.lives:
+        if name in self._facts.nodes.clients:
             return
         if not is_paused:
             self.followed.discard(name)
             self.disconnected.discard(name)
             self._silences.forget(name)
             self._queues.forget(name)
-            self._emit(LeadershipClaimed(self.now, name, is_leader=False))
+            self.servers.stopped(self.now, name)
             self._stop_polling(name)
         self._observer.stopped(self.now, name)
 
@@ -222,19 +228,17 @@ class AgentsWatch:
     def _is_server(self, name: str) -> bool:
         return name in self._facts.nodes.places.servers
 
-    def _note_leadership(self, at: float, name: str, leader: str | None) -> None:
-        self._leaders[name] = leader
-        self._emit(LeadershipClaimed(at, name, leader == name and self._is_server(name)))
-        if view := self._facts.raft.views.get(name):
-            self._note_raft(at, name, replace(view, leader=leader))
-
     def _note_peers(self, name: str, view: RaftInfo) -> None:
         self._silences.sampled(self.now, name, "raft")
-        self._note_raft(self.now, name, replace(view, leader=self._leaders[name]))
+        self.servers.saw_peers(self.now, name, view)
 
-    def _note_raft(self, at: float, name: str, view: RaftInfo) -> None:
-        if news := self._facts.raft.news(at, name, view):
-            self._emit(news)
+    def _on_silence(self, now: float, name: str, state: ObservedState) -> None:
+        if state == "raft":
+            self.servers.saw_nothing(now, name)
+
+    def keep_running(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run a task until `finish`."""
+        self._tasks.append(self._start_task(work))
 
     def _start_task(self, work: Callable[[], Awaitable[None]]) -> trio.CancelScope:
         scope = trio.CancelScope()
@@ -324,7 +328,7 @@ class AgentsWatch:
 
     def _on_snapshot(self, name: str, snapshot: Snapshot) -> None:
         now, snapshot = self.now, self.names.in_snapshot(snapshot)
-        self._note_leadership(now, name, snapshot.leader)
+        self.servers.saw_leader(now, name, snapshot.leader)
         self._clocks.setdefault(name, []).append((snapshot.started_at or 0.0) - self._zero)
         self._observer.started(name, snapshot.counters)
         self._observer.saw_snapshot(now, name, snapshot)
@@ -340,7 +344,7 @@ class AgentsWatch:
             case "events-lost":  # The list may be wrong from now on, and no sample corrects it.
                 self._silences.sampled(at, name, "members")
             case "leader-changed":
-                self._note_leadership(at, name, event.leader)
+                self.servers.saw_leader(at, name, event.leader)
             case _:
                 pass
         self._observer.saw_event(at, name, event)
@@ -361,26 +365,6 @@ class AgentsWatch:
             read, [name for name in self._facts.nodes.running if name in self._clocks]
         )
         self._observer.publish_traffic(self.now)
-
-    async def _poll_clients(self) -> None:
-        """Follow the status of Nomad's clients, as the leader of each region lists them."""
-        names: dict[str, str] = {}  # By node ID, since an earlier node may have had the same name.
-        while True:
-            for region in list(self._facts.leadership.regions.values()):
-                if region.claimant and region.leaderless_since is None:
-                    with trio.move_on_after(ANSWER_TIME), suppress(OperationError):
-                        await self._read_clients(self._roster.members[region.claimant], names)
-            await trio.sleep(POLL_INTERVAL)
-
-    async def _read_clients(self, leader: ProgramNode, names: dict[str, str]) -> None:
-        statuses = {}
-        for client in await leader.call_api("GET", "/v1/nodes"):
-            name = self._roster.client_at(client["Name"], client["Address"])
-            if name and client["Status"] == "ready":
-                names.setdefault(client["ID"], name)
-            if client["ID"] in names:
-                statuses[names[client["ID"]]] = client["Status"]
-        self._emit(ClientsListed(self.now, statuses))
 
     # --- other programs ---------------------------------------------------------------------------
 
@@ -440,7 +424,7 @@ class AgentsWatch:
     async def _poll_leader(self, name: str) -> None:
         if self._is_server(name):
             view = await self.raft_view(name)
-            self._note_leadership(self.now, name, view.leader)
+            self.servers.saw_leader(self.now, name, view.leader)
             self._note_peers(name, view)
             self._observer.saw_leader(self.now, name, view.leader, view.term)
 

@@ -1,7 +1,6 @@
 """Runs scenarios on a cluster that the user has started, and leaves it as it was."""
 
 import logging
-import secrets
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -18,9 +17,7 @@ from swimnomad.clusters.baseline import Comparison, compare_with_baseline, recor
 from swimnomad.clusters.cluster import RunningCluster, bind
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import Baseline, Ledger
-from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.waiting import WaitNotice
-from swimnomad.clusters.written_data import keys_url
 from swimnomad.errors import ClusterRefusal, SwimnomadError, error_text
 from swimnomad.live.runtime.nurseries import (
     cancelled_by_interrupt,
@@ -38,11 +35,9 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.kept_files import keep_files
-from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.backends.attach.added import AddedMembers
 from swimnomad.scenario.backends.attach.other_runs import OtherRuns
 from swimnomad.scenario.facts.events import CheckResult, OnProgress
-from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.summary import with_notes
@@ -191,25 +186,21 @@ class AttachedBackend(AgentsBackend):
         self._running, self._faults, self._notice = running, running.faults, WaitNotice()
         if logs_waits:
             stream.on_progress = partial(self._on_progress, stream.on_progress)
-        self._ledger = running.faults.ledger
+        self.ledger = running.faults.ledger
         stream.sink = fan_out([self._note_own_event, stream.sink])
         bind(running.place, client, nursery)
         super().__init__(stream, AttachedFleet(running), nursery)
-        self.other_runs = OtherRuns(running.faults.place, stream, self._watch, nursery)
-        self._prefix = ""
-        """The prefix of everything that this run writes."""
-        self._fence = ""
-        """The first token that this run has created."""
+        self.other_runs = OtherRuns(running.faults.place, stream, self.watch, nursery)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         await super().open(cluster, network)
-        self.do_at(self.now, AddedMembers(self._faults.place, self._stream, self._watch).follow)
+        self.do_at(self.now, AddedMembers(self._faults.place, self.stream, self.watch).follow)
 
     async def _start_watch(self, cluster: ScenarioCluster) -> None:
         is_shared = self._running.is_watching
         if is_shared:
             self.other_runs.note_stopped()
-        await self._watch.start(self.fleet.roster, cluster, is_shared=is_shared)
+        await self.watch.start(self.fleet.roster, cluster, is_shared=is_shared)
 
     async def take_control(self) -> None:
         """Prepare a watched cluster for a step of this run; see `RunningCluster.take_control`."""
@@ -220,7 +211,7 @@ class AttachedBackend(AgentsBackend):
 
     def _note_own_event(self, event: RunEvent) -> None:
         if not self._running.is_watching:
-            _note_in_ledger(self._ledger, event)
+            _note_in_ledger(self.ledger, event)
 
     def outside(self) -> OutsideReport | None:
         return self._faults.place.outside()
@@ -247,33 +238,6 @@ class AttachedBackend(AgentsBackend):
             name, settings, same_data=same_data, new_address=new_address, join=join
         )
         await self._faults.finish_start(name)
-
-    async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
-        """Send a client's request to a node. It sees only what was stored under the prefix.
-
-        A fault can delay a write until the prefix has been removed. Consul then rejects it, because
-        the fence no longer exists.
-        """
-        if not self._prefix:
-            self._prefix = f"swimnomad-{secrets.token_hex(4)}"
-            with self._ledger.edit() as faults:
-                faults.written.add(self._prefix)
-        if url := keys_url(node, self._prefix):
-            answer = await ask_for_keys(node.client, url, request, fence=self._fence)
-        else:
-            answer = await _ask_for_prefixed_tokens(node, request, self._prefix)
-        if request.action == "create" and not self._fence:
-            self._fence = answer.accessor
-        return answer
-
-
-async def _ask_for_prefixed_tokens(
-    node: ProgramNode, request: TokenRequest, prefix: str
-) -> TokenAnswer:
-    prefixed = replace(request, name=f"{prefix}-{request.name}")
-    answer = await ask_for_tokens(node.client, node.http_url, prefixed, policy=prefix)
-    ours = [name for name in answer.names if name.startswith(prefix)]
-    return replace(answer, names=tuple(name.removeprefix(f"{prefix}-") for name in ours))
 
 
 def _note_in_ledger(ledger: Ledger, event: RunEvent) -> None:

@@ -31,15 +31,14 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.facts.applications import (
-    AppError,
-    AppFailed,
+from swimnomad.scenario.facts.events import (
+    OnProgress,
     ProgramExited,
     ProgramFinished,
     ProgramPrinted,
 )
-from swimnomad.scenario.facts.events import OnProgress
 from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.user_errors import AppError, AppFailed
 from swimnomad.scenario.files.programs import programs_of, requirements_of
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioCluster
@@ -69,7 +68,7 @@ class HostsBackend(AgentsBackend):
     def _follow_program(self, name: str) -> None:
         node = self.fleet.nodes[name]
         node.on_finished = partial(self._on_finished, name)
-        node.on_output = lambda line: self._stream.emit(ProgramPrinted(self.now, name, line))
+        node.on_output = lambda line: self.stream.emit(ProgramPrinted(self.now, name, line))
         node.on_error = partial(self._on_error, name)
 
     async def prepare(self, name: str, settings: NodeSettings) -> None:
@@ -87,20 +86,20 @@ class HostsBackend(AgentsBackend):
         await self.fleet.start_tests()
 
     def _on_finished(self, name: str) -> None:
-        self._stream.emit(ProgramFinished(self.now, name))
-        self._stream.set_life(self.now, name, "left")
-        self._watch.stopped(name)
+        self.stream.emit(ProgramFinished(self.now, name))
+        self.stream.set_life(self.now, name, "left")
+        self.watch.stopped(name)
 
     def _on_restartable_exit(self, name: str, delay: float) -> None:
-        self._stream.emit(ProgramExited(self.now, name, delay))
-        self._watch.stopped(name)
+        self.stream.emit(ProgramExited(self.now, name, delay))
+        self.watch.stopped(name)
 
     def _on_error(self, name: str, headline: str, details: ProgramFailed) -> None:
-        if not self._facts.apps.errors:  # The run ends at the first.
+        if not self.facts.user_errors.all:  # The run ends at the first.
             headline = printable(redact(headline, of_program=True))[:TAIL_WIDTH]
             origin = headline.partition(":")[0]
             error = AppError(name, round(self.now, 6), headline, origin, str(details))
-            self._stream.emit(AppFailed(self.now, error))
+            self.stream.emit(AppFailed(self.now, error))
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
         """Replace the faults of a node's disk. A program may exit because its disk is full."""
@@ -111,8 +110,8 @@ class HostsBackend(AgentsBackend):
         await node.set_disk(full=full, slow=slow)
 
     def _on_exit(self, name: str) -> None:
-        self._stream.set_life(self.now, name, "killed")
-        self._watch.stopped(name)
+        self.stream.set_life(self.now, name, "killed")
+        self.watch.stopped(name)
 
     async def restart(
         self,
@@ -134,7 +133,7 @@ class HostsBackend(AgentsBackend):
         """Limit a node's CPU time with a dedicated cgroup."""
         await self.feed(name)
         self._limited.add(name)
-        self._watch.slowed.add(name)
+        self.watch.slowed.add(name)
         await self.fleet.limit_cpu(name, share)
 
     async def feed(self, name: str) -> None:

@@ -30,7 +30,8 @@ from swimnomad.scenario.backends.agents.kept_files import (
     note_added,
 )
 from swimnomad.scenario.backends.hosts.node import HostNode
-from swimnomad.scenario.files.programs import may_leave, programs_of, requirements_of
+from swimnomad.scenario.files.programs import programs_of, requirements_of
+from swimnomad.scenario.files.real_programs import may_leave
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.check import Condition

@@ -15,6 +15,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.backends.model.building import build_cluster, member_config
 from swimnomad.scenario.backends.model.leaves import LeaveWaits
 from swimnomad.scenario.backends.model.links import ModelLinks
+from swimnomad.scenario.backends.model.memory import check_key_memory, check_model_memory
 from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.backends.model.observer import ModelObserver
@@ -26,7 +27,6 @@ from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, Virtu
 from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.nodes import NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.files.capacity import check_key_memory, check_model_memory
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
@@ -84,8 +84,10 @@ class ModelBackend(Backend):
         self.phases = np.random.default_rng(seed)
         """Gives the phases of the application's timers in a cluster that starts converged."""
         self.parts: list[Part] = [ModelGossip(cluster, nodes.numbers_of)]
+        self._rejoins = None
         if spec.rejoin_interval:
-            self.parts.append(ModelRejoins(self.application, spec, nodes, stream, self.phases))
+            self._rejoins = ModelRejoins(self.application, spec, nodes, stream)
+            self.parts.append(self._rejoins)
         self._feature_parts = FeatureParts(self)
         self._feature_parts.add(scenario.features, spec)
 
@@ -110,6 +112,8 @@ class ModelBackend(Backend):
         for group in (name for name, its in cluster.groups.items() if its.overrides):
             names = [name for name, its in cluster.node_groups.items() if its == group]
             self._tune(names, cluster.node_settings(names[0]))
+        if self._rejoins is not None:
+            self._rejoins.open(self.phases)
         for part in self._feature_parts:
             await part.open()
         for member in range(len(self.nodes.names) if self._starts_empty else 0):

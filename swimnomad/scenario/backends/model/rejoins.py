@@ -13,7 +13,7 @@ from swimnomad.sim.rest import Calm, Part, Sign, Unrest
 
 
 class ModelRejoins(Part):
-    """The rejoins of a pool in which all or none of the initial nodes are running."""
+    """The rejoins of all members of a pool."""
 
     def __init__(
         self,
@@ -21,18 +21,20 @@ class ModelRejoins(Part):
         cluster: ScenarioCluster,
         nodes: NodeArrays,
         stream: EventStream,
-        phases: np.random.Generator,
     ) -> None:
-        self._facts, self._cluster = stream.facts, cluster
+        self._application, self._cluster, self._nodes = application, cluster, nodes
+        self._facts = stream.facts
+        stream.listen(NodeAdded, lambda added: self._add_member(added.node))
 
-        def add_member(name: str) -> None:
-            is_seed = cluster.selects(cluster.seeds, name)
-            application.set_seed(nodes.number_of(name), is_seed=is_seed)
+    def open(self, phases: np.random.Generator) -> None:
+        """Start the rejoins of the initial nodes, of which all or none are running."""
+        for name in self._nodes.names:
+            self._add_member(name)
+        self._application.start_rejoins(self.period, phases)
 
-        for name in nodes.names:
-            add_member(name)
-        stream.listen(NodeAdded, lambda added: add_member(added.node))
-        application.start_rejoins(cluster.rejoin_interval, phases)
+    def _add_member(self, name: str) -> None:
+        is_seed = self._cluster.selects(self._cluster.seeds, name)
+        self._application.set_seed(self._nodes.number_of(name), is_seed=is_seed)
 
     @property
     def period(self) -> float:

@@ -25,7 +25,7 @@ class FeaturePart[B: Backend]:
         return True
 
     async def open(self) -> None:
-        """Start the part, before the backend boots any nodes."""
+        """Start the part. A simulator has not booted any nodes yet, but real agents are running."""
 
     def take_samples(self) -> None:
         """Emit what the part reads only at intervals; see `Backend.take_samples`."""

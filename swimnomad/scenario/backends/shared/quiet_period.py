@@ -6,25 +6,12 @@ look right, and nothing has changed for as long as their hidden timers can take.
 
 from collections.abc import Collection, Iterator, Sequence
 
-from swimnomad.products.agent_settings import heartbeat_settings
-from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.protocol.raft.config import timings
 from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.sim.gossip_rest import removal
 from swimnomad.sim.rest import Calm, Part, Sign, Unrest
-
-
-def observed_parts(backend: Backend, facts: Facts, cluster: ScenarioCluster) -> Iterator[Part]:
-    """Yield the parts of a cluster of real agents."""
-    yield ObservedGossip(backend, facts, cluster)
-    if cluster.raft:
-        yield ObservedRaft(backend, facts, cluster)
-    if cluster.runs_own_code:
-        yield OwnCode(backend, facts, cluster)
 
 
 class ObservedPart(Part):
@@ -136,74 +123,3 @@ class ObservedGossip(ObservedPart):
             for name in deliveries.by_name
             for reasons in deliveries.losses(name, running, self._cluster.event_buffer).values()
         )
-
-
-class ObservedRaft(ObservedPart):
-    """The leaders and the peers of the servers, and the statuses of Nomad's clients."""
-
-    @property
-    def reaction_time(self) -> float:
-        return election_bound(self._cluster.agent_values["raft_multiplier"])
-
-    def unrest(self, calm: Calm) -> Iterator[Unrest]:
-        values, clients = self._cluster.agent_values, self._facts.clients
-        patience = peers_bound(self._bound, values["raft_multiplier"])
-        groups = list(self._groups(calm))
-        if not all(_has_settled(servers, views) for servers, views in groups):
-            yield Unrest("Raft to settle on a leader", patience, sign=Sign.MISJUDGED)
-        if any(self._has_obsolete_peers(servers, views) for servers, views in groups):
-            yield Unrest("the Raft peers to change", patience, sign=Sign.STATUS)
-        timeout = timings(values["raft_multiplier"])["heartbeat_timeout"]
-        yield from self._quiet("Raft's timeouts", calm.since, 2 * timeout)
-        if count := len(clients.lives):
-            heartbeats = heartbeat_settings(values)
-            led = [name for names, views in groups if _has_leader(views) for name in names]
-            if led and (wrong := self._wrong_clients(led)):
-                patience = self.reaction_time + heartbeats.settling_time(count)
-                text = "the statuses of the clients to settle"
-                yield Unrest(text, patience, wrong, Sign.MISJUDGED)
-            yield from self._quiet("missed heartbeats", calm.since, heartbeats.silence_max(count))
-
-    def _groups(self, calm: Calm) -> Iterator[tuple[list[str], list[RaftInfo]]]:
-        """Yield the servers of a region that reach each other, with the views that they report."""
-        nodes, views = self._facts.nodes, self._facts.raft.views
-        for side in self._sides(calm):
-            for servers in nodes.groups(name for name in side if name in nodes.places.servers):
-                yield servers, [views[name] for name in servers if name in views]
-
-    def _has_obsolete_peers(self, servers: Sequence[str], views: Sequence[RaftInfo]) -> bool:
-        nodes, cleans_up = self._facts.nodes, self._cluster.agent_values["cleanup_dead_servers"]
-        return any(
-            cleans_up or name in nodes.forced_out or nodes.lives.get(name) == "left"
-            for view in views
-            if view.leader is not None
-            for name in set(view.peers).difference(servers)
-        )
-
-    def _wrong_clients(self, servers: Sequence[str]) -> int:
-        """Return how many clients are not ready exactly if they run and reach these servers."""
-        clients, cuts = self._facts.clients, self._facts.faults.active_cuts()
-
-        def is_heard(client: str) -> bool:
-            return any(not any(cut.separates(client, one) for cut in cuts) for one in servers)
-
-        return sum(
-            (life == "running" and is_heard(name)) != (name in clients.ready)
-            for name, life in clients.lives.items()
-        )
-
-
-def _has_leader(views: Sequence[RaftInfo]) -> bool:
-    return any(view.leader for view in views)
-
-
-def _has_settled(servers: Sequence[str], views: Sequence[RaftInfo]) -> bool:
-    """Return whether some servers follow one of themselves if, and only if, they have a quorum."""
-    leaders = {view.leader for view in views}
-    # A server has no peers before it has bootstrapped, and a program need not report them.
-    configured = [view for view in views if view.peers]
-    has_quorum = [2 * len({*view.voters} & {*servers}) > len(view.voters) for view in configured]
-    if leaders == {None}:
-        return bool(configured) and not any(has_quorum)
-    are_all_peers = all(set(view.peers).issuperset(servers) for view in configured)
-    return len(leaders) <= 1 and leaders <= set(servers) and all(has_quorum) and are_all_peers

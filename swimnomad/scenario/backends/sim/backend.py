@@ -8,14 +8,9 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import Value, host_of_ip
+from swimnomad.base.names import host_of_ip
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.protocol.cluster_events import ViewChanged
-from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.protocol.serf.bounds import bound_of
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
@@ -29,17 +24,16 @@ from swimnomad.protocol.swim.inputs import JoinTarget, Leave
 from swimnomad.scenario.backends.shared.feature_parts import FeatureParts
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
+from swimnomad.scenario.backends.sim.limits import guard_memory
 from swimnomad.scenario.backends.sim.node_cores import NodeCores
 from swimnomad.scenario.backends.sim.operations import Operations, run_until
 from swimnomad.scenario.backends.sim.queue_watch import QueueWatch
-from swimnomad.scenario.facts.applications import AppSimulated, AppTimingsSet
 from swimnomad.scenario.facts.events import StartedConverged
-from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.files.capacity import guard_memory
-from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.features import declared
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
@@ -53,30 +47,17 @@ from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 lazy from swimnomad.base.cpu_quotas import quota_of
 lazy from swimnomad.journal.writer import Journal, OnLines
-lazy from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
-lazy from swimnomad.scenario.backends.sim.app_choice import application_of
-lazy from swimnomad.scenario.backends.sim.app_cluster import AppCluster, AppOutputs
-lazy from swimnomad.scenario.backends.sim.application import Application
-lazy from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
-lazy from swimnomad.scenario.backends.sim.clients import OutsideClients
 lazy from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 lazy from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 lazy from swimnomad.scenario.backends.sim.rejoins import Rejoins
-lazy from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
-lazy from swimnomad.scenario.backends.sim.server_control import SimServers
-lazy from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 lazy from swimnomad.scenario.backends.sim.twins import Twins
 lazy from swimnomad.scenario.backends.sim.watch import SimWatch
+lazy from swimnomad.scenario.running.repeatability import Trace
 lazy from swimnomad.sim.excess import Excess
-lazy from swimnomad.sim.idle import IdleSkipper
+lazy from swimnomad.sim.idle import IdleSkipper, LateSleepers
 lazy from swimnomad.sim.idle_traffic import IdleLoad
 lazy from swimnomad.sim.invariants import Invariants
-lazy from swimnomad.sim.nomad_clients import ClientsPart
-lazy from swimnomad.sim.servers.idle import IdleServers
-lazy from swimnomad.sim.servers.rest import RaftPart
 
-START_UP_MAX = 1.0
-"""Seconds for which the next node waits while a program that has just started is computing."""
 Observe = Callable[[World], None]
 """Callback that receives the world after every simulation step. It may raise to end the run."""
 
@@ -89,6 +70,11 @@ class SimBackend(Backend):
     """
 
     name = "sim"
+
+    @classmethod
+    def is_needed(cls, cluster: ScenarioCluster) -> bool:
+        """Return whether a cluster that uses the feature of a subclass needs that subclass."""
+        return True
 
     def __init__(
         self,
@@ -104,12 +90,10 @@ class SimBackend(Backend):
         on_journal_lines: OnLines | None = None,
         has_invariants: bool = False,
         logs: NodeLogs | None = None,
-        app: Application | None = None,
-        on_app_effect: Callable[[float, str, Value], None] | None = None,
+        trace: Trace | None = None,
     ) -> None:
-        self._logs, self._app, self._on_app_effect = logs, app, on_app_effect
+        self._logs, self._trace = logs, trace
         self.stream, self.facts = stream, stream.facts
-        self._app_traffic = Traffic()
         self._journal = None
         if has_journal:
             self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
@@ -132,13 +116,11 @@ class SimBackend(Backend):
         self._core_factory = self._followed(make_core or self._make_core)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
-        self.client_hosts: dict[str, Host] = {}
         self.spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._idle: IdleSkipper | None = None
         self.loads: list[IdleLoad] = []
         self.parts: list[Part] = []
-        self._raft_parts: list[Part] = []
         self._features, self._feature_parts = features, FeatureParts(self)
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
@@ -150,11 +132,6 @@ class SimBackend(Backend):
         """Seconds since the cluster was ready."""
         return self.world.now
 
-    @cached_property
-    def client_nodes(self) -> ClientNodes:
-        """Nomad's clients."""
-        return ClientNodes(self.cluster, self.stream, self.client_hosts)
-
     def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
         with collected_rarely():
@@ -162,11 +139,6 @@ class SimBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
-        await self._open_pool(cluster, network)
-        if self.facts.clients.lives:
-            await self.client_nodes.start_all(run_until, cluster.start != "empty")
-
-    async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         self.spec, self.cores = cluster, self._make_cores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
@@ -182,7 +154,6 @@ class SimBackend(Backend):
         self.stream.emit(ListsDescribed(0.0, show_suspicions=has_swim, show_probes=True))
         if self.stream.is_watched:
             self.watch = self._make_watch()
-            self.watch.follow_servers(self.cluster)
         self._sites = sites_in_turn(network.sites)
         if cluster.zones:
             self.world.network.places.update(cluster.all_places)
@@ -200,41 +171,39 @@ class SimBackend(Backend):
             self.world.set_link(way.source, way.target, link, way.transport)
         for name, region in cluster.node_regions.items():
             self._names[self.cores.member_name(name, region)] = name
-        if cluster.start != "empty" and not cluster.runs_commands:
-            for name, region in cluster.node_regions.items():
-                self.cluster.start(self.cores.initial_spec(name, region))
-            clusters: dict[str, list[Host]] = {}
-            for name, host in self.world.hosts.items():
-                clusters.setdefault(cluster.label_of(name), []).append(host)
-            for hosts in clusters.values():
-                self.cluster.converge(hosts)
-                self.stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
+        await self._boot_nodes(cluster)
+
+    async def _boot_nodes(self, cluster: ScenarioCluster) -> None:
+        if cluster.start == "empty":
+            await self._boot_in_turn(cluster.node_regions)
             return
+        for name, region in cluster.node_regions.items():
+            self.cluster.start(self.cores.initial_spec(name, region))
+        clusters: dict[str, list[Host]] = {}
+        for name, host in self.world.hosts.items():
+            clusters.setdefault(cluster.label_of(name), []).append(host)
+        for hosts in clusters.values():
+            self.cluster.converge(hosts)
+            self.stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
+
+    async def _boot_in_turn(self, regions: Mapping[str, str]) -> None:
+        """Boot some nodes, each of which joins the first one that has its label."""
         firsts: dict[str, str] = {}
-        regions = cluster.node_regions
-        for name in sorted(regions, key=self.facts.nodes.tests.__contains__):
-            spec = self.cores.initial_spec(name, regions[name])
-            first = firsts.setdefault(cluster.label_of(name), name)
+        for name, region in regions.items():
+            spec = self.cores.initial_spec(name, region)
+            first = firsts.setdefault(self.spec.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
-            await run_until(self.world.now + BOOT_SPACING)
-            if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
-                await run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
+            await self._wait_for_boot(name)
+
+    async def _wait_for_boot(self, name: str) -> None:
+        await run_until(self.now + BOOT_SPACING)
 
     def _add_parts(self, cluster: ScenarioCluster) -> None:
         self._gossip = CoreGossip(self.cluster)
         self.parts.append(self._gossip)
-        if servers := self.cluster.servers:
-            self._raft_parts.append(raft := RaftPart(self.world, servers))
-            if cluster.client_places:
-                self._raft_parts.append(ClientsPart(self.world, raft, self.client_hosts))
-            self.parts += self._raft_parts
-        if cluster.runs_own_code:
-            if cluster.has_own_protocol:
-                self.parts.append(ObservedGossip(self, self.facts, cluster))
-            self.parts.append(OwnCode(self, self.facts, cluster))
 
     def _start_rejoins(self, cluster: ScenarioCluster) -> None:
-        if (cluster.rejoin or cluster.definition.dskit) and not cluster.runs_own_code:
+        if cluster.rejoin or cluster.definition.dskit:
             self.loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
             self.parts.append(rejoins)
 
@@ -245,35 +214,10 @@ class SimBackend(Backend):
         return NodeCores(cluster)
 
     def _make_watch(self) -> SimWatch:
-        sockets = SocketMessages(self.facts.faults) if self.facts.apps.is_simulated else None
-        if sockets is not None:
-            self.stream.listen(ViewChanged, sockets.observe)
-        return SimWatch(
-            self.world, self.stream, self._names, self._app_traffic, sockets, self.queues
-        )
+        return SimWatch(self.world, self.stream, self._names, Traffic(), None, self.queues)
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
-        if cluster.runs_own_code:
-            self._app = app = self._app or application_of(cluster)
-            program_of = self.cores.program_of
-            nodes = AppCluster(
-                self.world,
-                self._core_factory,
-                app,
-                program_of,
-                self.stream,
-                self._names,
-                AppOutputs(self._app_traffic, self._logs, self._on_app_effect),
-            )
-            nodes.add_hosts(cluster.node_regions.items())
-            return nodes
-        if not cluster.raft:
-            return SimCluster(self.world, self._core_factory)
-        settings = raft_settings(cluster, cluster.agent_values)
-        made = ServerCluster(self.world, self._core_factory, settings, self.stream)
-        if self.invariants is not None and made.servers is not None:
-            made.servers.report = self.invariants.report
-        return made
+        return SimCluster(self.world, self._core_factory)
 
     def stop_recording(self) -> None:
         """Stop updating the facts, so that memory does not grow in a run that has no result."""
@@ -281,8 +225,6 @@ class SimBackend(Backend):
         self.queues.stop()
         self.world.observers.remove(self._events.on_event)
         self.world.remark_observers.remove(self._events.on_remark)
-        if self.cluster.servers is not None:
-            self.cluster.servers.observers.clear()
 
     async def close(self) -> None:
         """Cancel pending tasks, publish the last events and close the journal."""
@@ -291,20 +233,18 @@ class SimBackend(Backend):
             self.watch.finish()
         if self._journal is not None:
             self._journal.close()
-        if self._app is not None:
-            self._app.close()
 
     def new_alarm(self) -> VirtualAlarm:
         return VirtualAlarm()
 
     def skip_idle(self, planned: float) -> IdleSkipper:
-        servers = None
-        if raft := self.cluster.servers:
-            servers = IdleServers(self.world, raft, self.client_hosts, self._raft_parts)
         self._idle = IdleSkipper(
-            self.world, self._gossip, self._tcp_packets, servers, planned, self.loads
+            self.world, self._gossip, self._tcp_packets, self._late_sleepers(), planned, self.loads
         )
         return self._idle
+
+    def _late_sleepers(self) -> LateSleepers | None:
+        return None
 
     async def start_task(self, work: Work) -> None:
         self.tasks.start(work())
@@ -325,10 +265,7 @@ class SimBackend(Backend):
             places[name] = places[origin]
         else:
             self._assign_sites(name)
-        self.cluster.start(spec, join, copy_of)
-        for replaced, successor in self.facts.nodes.successors.items():
-            if successor == name and self.cluster.servers:
-                self.cluster.servers.retire(replaced)
+        self.cluster.start(spec, join)
 
     def pass_address(self, old: str, new: str) -> None:
         self.cluster.inherited_addresses[new] = self.cluster.host(old).address
@@ -356,9 +293,6 @@ class SimBackend(Backend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
-        if self._wake_client(name):
-            self.client_nodes.start(name, as_ready=self.world.is_served)
-            return
         self.world.clear_faults(name)
         if not same_data:
             self.cores.forget_keys(name)
@@ -367,15 +301,24 @@ class SimBackend(Backend):
         before = self.cluster.specs[name]
         spec = self.cores.configure(name, settings, before.region, before.expect)
         self.cluster.specs[name] = spec
-        if spec.member_name != before.member_name and not self.spec.runs_own_code:
-            self._names[spec.member_name] = name
-            self._events.rename(name, spec.member_name)
+        if spec.member_name != before.member_name:
+            self._rename(name, spec.member_name)
         if self.cores.ignores_key(name):
             self.stream.emit(AgentWarned(self.now, "stored-keyring", (name,)))
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
-        has_raft_peers = same_data and self.cluster.server(name) is not None
-        if self.spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
+        if self._looks_ahead(name, same_data=same_data):
             self.cluster.look_ahead(name, join)
+
+    def _rename(self, name: str, member_name: str) -> None:
+        self._names[member_name] = name
+        self._events.rename(name, member_name)
+
+    def _looks_ahead(self, name: str, *, same_data: bool) -> bool:
+        """Return whether a node that restarts first looks for real Nomad servers."""
+        return self.spec.definition.name == "swimnomad"
+
+    def prepare_log(self, name: str, data: str) -> None:
+        """Do nothing, since nodes that only gossip have no log; see `Rewiring`."""
 
     def swap_addresses(self, one: str, other: str, *, renews_other: bool) -> None:
         first, second = self.cluster.host(one), self.cluster.host(other)
@@ -388,19 +331,6 @@ class SimBackend(Backend):
             member = self.cluster.members(peer).get(self.cluster.specs[name].member_name)
             if member is not None and host_of_ip(member.ip) == self.host_of(name):
                 self.stream.emit(AddressSeen(self.now, peer, name, is_right=True))
-
-    def prepare_log(self, name: str, data: str) -> None:
-        disk = self.cluster.disk(name)
-        if data == "older":
-            disk.put_back(disk.at_start)
-        elif data == "empty-log":
-            disk.wipe()
-        elif data == "same":
-            disk.load()
-
-    def servers(self) -> SimServers:
-        """Return the Raft servers, for the steps that look inside them."""
-        return SimServers(self.cluster, self.facts)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         await self._join(names, self.cluster.join_targets(to))
@@ -418,17 +348,17 @@ class SimBackend(Backend):
         if self._logs is not None:
             self._logs.note_leave(names)
         try:
-            if self.cluster.servers is None and self._app is None:
-                await self._operations.finish(names, Leave, "leave")
-            else:
-                await self._operations.leave_in_stages(names)
+            await self._leave(names)
         except OperationError:
             self._stop(names)  # A real agent exits even if its leave times out.
             raise
         self._stop(names)
 
+    async def _leave(self, names: Sequence[str]) -> None:
+        await self._operations.finish(names, Leave, "leave")
+
     def _stop(self, names: Sequence[str]) -> None:
-        for name in () if self._app else names:  # An application stops by itself.
+        for name in names:
             # A server with a copied disk may have stopped by itself in the meantime.
             if self.cluster.host(name).is_running:
                 self.cluster.stop(name)
@@ -439,29 +369,14 @@ class SimBackend(Backend):
             [by], lambda number: ForceLeave(number, member, prune), "force-leave"
         )
 
-    def _wake_client(self, name: str) -> Host | None:
-        """Return a Nomad client's host in order to change it, or None for any other node."""
-        if name in self.client_hosts:
-            self.world.wake()
-        return self.client_hosts.get(name)
-
     async def kill(self, name: str) -> None:
-        if client := self._wake_client(name):
-            client.kill()
-        else:
-            self.cluster.kill(name)
+        self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        if client := self._wake_client(name):
-            client.pause()
-        else:
-            self.cluster.pause(name)
+        self.cluster.pause(name)
 
     async def resume(self, name: str) -> None:
-        if client := self._wake_client(name):
-            client.resume()
-        else:
-            self.cluster.resume(name)
+        self.cluster.resume(name)
 
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
         tags = {**self._core(name).serf.local_member.tags, **changes}
@@ -531,7 +446,7 @@ class SimBackend(Backend):
 
     @cached_property
     def _twins(self) -> Twins:
-        stops_loser = self._app is None
+        stops_loser = not self.spec.runs_own_code
         return Twins(self.cluster, self.stream, self._assign_sites, stops_loser=stops_loser)
 
     async def flood(
@@ -541,52 +456,25 @@ class SimBackend(Backend):
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        if client := self._wake_client(name):
-            client.faults.set_fault(fault_name, fault)
-        else:
-            self.world.set_fault(name, fault_name, fault)
+        self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        if client := self._wake_client(name):
-            client.faults.clear_faults(fault_name)
-        else:
-            self.world.clear_faults(name, fault_name)
+        self.world.clear_faults(name, fault_name)
 
     def host(self, name: str) -> Host:
-        """Return the host of a member or a client."""
-        return self.client_hosts.get(name) or self.cluster.host(name)
+        """Return the host of a node, or raise `UsageError`."""
+        return self.cluster.host(name)
+
+    @property
+    def hosts(self) -> Mapping[str, Host]:
+        """The hosts of all nodes."""
+        return self.world.hosts
 
     def host_of(self, name: str) -> str:
         return self.host(name).address.host
 
     def api_name_of(self, name: str) -> str:
-        is_plain = name in self.client_hosts or self.spec.has_own_protocol
-        return name if is_plain else self.cluster.specs[name].member_name
-
-    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Return the Raft status of those nodes that are running servers."""
-        return {
-            name: msgspec.structs.replace(self.facts.raft.views[name], term=server.term)
-            for name in names
-            if (server := self.cluster.server(name))
-        }
-
-    @cached_property
-    def _clients(self) -> OutsideClients:
-        hold_time = self.spec.definition.hold_time
-        return OutsideClients(self.cluster, hold_time, are_local=bool(self.spec.product))
-
-    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
-        """Send a client request to a node, and pass the reply to `then`."""
-        self._clients.ask(name, request, then, is_local=is_local)
-
-    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Replace the faults of a node's disk."""
-        disk = self.cluster.disk(name)
-        disk.lose_unsynced(crash == "lose")
-        disk.tear(crash == "tear")
-        disk.fill(full)
-        disk.slow(slow)
+        return self.cluster.specs[name].member_name
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic that each node has sent."""
@@ -611,9 +499,6 @@ class SimBackend(Backend):
     def report_counters(self) -> None:
         counts = {mtu: copy(one) for mtu, one in self.world.network.mtu_counts.items()}
         self.stream.emit(LinksCounted(self.now, counts))
-        if self.facts.apps.is_simulated:
-            sent = self._app_traffic
-            self.stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
 
     def violations(self) -> Sequence[str]:
         """Return the invariant violations found so far."""
@@ -623,17 +508,14 @@ class SimBackend(Backend):
         return self.invariants.times_to_decide() if self.invariants else {}
 
     def excesses(self) -> Sequence[Excess]:
-        return self.cluster.servers.excesses if self.cluster.servers else ()
+        return ()
 
     def journal_sha256(self) -> str | None:
         """Return the hash of the run's journal, or None if there is no journal."""
         return self._journal.sha256() if self._journal is not None else None
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        core = self.cores.make(spec, rng)
-        if spec.serf is not None and bound_of(core.serf.config, 1) != self.spec.bound(1):
-            self.stream.emit(AppTimingsSet(self.now))
-        return core
+        return self.cores.make(spec, rng)
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:
         """Wrap a core factory so that its cores report diagnostics to this backend."""
@@ -661,3 +543,9 @@ class SimBackend(Backend):
         if core is None:
             raise UsageError(f"{name} has no running member")
         return core
+
+
+def backend_for(cluster: ScenarioCluster) -> type[SimBackend]:
+    """Return the class that simulates the nodes of a cluster."""
+    kinds: list[type[SimBackend]] = [SimBackend, *declared(SimBackend, "on_sim", cluster.features)]
+    return next(kind for kind in reversed(kinds) if kind.is_needed(cluster))

@@ -27,7 +27,6 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.tcp_packets import FRAME_BYTES
 from swimnomad.sim.traffic import Traffic
 lazy from swimnomad.protocol.serf.plain import PlainNode
-lazy from swimnomad.scenario.backends.sim.server_cluster import raft_settings
 
 TWIN_MARK = "+twin"
 """Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
@@ -102,12 +101,9 @@ class NodeCores:
             self.forget_keys(name)
         self._settings[name] = settings
         self._randomize_name(name, settings)
-        raft = None
-        if cluster.raft and settings.is_server:
-            raft = raft_settings(cluster, settings.values)
         return NodeSpec(
             *(name, region, cluster.profile, cluster.scale, expect),
-            raft=raft,
+            is_server=cluster.raft and settings.is_server,
             long_name=self._name_in_region(name, region),
             is_client=cluster.raft and not settings.is_server,
             advertise=settings.values["advertise_addr"],
@@ -139,7 +135,7 @@ class NodeCores:
         keyring, keep_keys = self._keyring(name), partial(self._keep_keys, name)
         core: GossipCore
         # Simulated Raft is Nomad's, whatever the product, and finds its peers by Nomad's tags.
-        if self._product.has_nomad_core or spec.raft is not None:
+        if self._product.has_nomad_core or spec.is_server:
             config, node_id = self._agent_config(spec), node_id_of(spec, rng)
             core = NomadCore(config, rng, node_id=node_id, keyring=keyring, keep_keys=keep_keys)
         else:

@@ -18,7 +18,6 @@ from swimnomad.scenario.backends.sim.messages import SimMessages
 from swimnomad.scenario.backends.sim.queue_watch import QueueWatch
 from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 
@@ -76,11 +75,6 @@ class SimWatch:
         self._nodes[node] = swim
         self.messages.interval = swim.config.probe_interval
 
-    def follow_servers(self, cluster: SimCluster) -> None:
-        """Subscribe to the leader elections of the cluster's servers, if it has any."""
-        if cluster.servers is not None:
-            cluster.servers.observers.append(self._on_raft)
-
     def finish(self) -> None:
         """Publish the remaining traffic and packets at the end of the run."""
         self._sample_traffic()
@@ -105,7 +99,8 @@ class SimWatch:
         _, _, before = self._health.get(event.node, (0.0, 0, 0))
         self._health[event.node] = event.time, before, event.score
 
-    def _on_raft(self, now: float, node: str, event: RaftEvent) -> None:
+    def on_raft(self, now: float, node: str, event: RaftEvent) -> None:
+        """Take an event of a Raft server, to follow its elections."""
         if isinstance(event, BecameLeader | LostLeadership):
             region = self._world.hosts[node].region
             if isinstance(event, BecameLeader):

@@ -14,9 +14,8 @@ from typing import Any, Protocol, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
-from swimnomad.protocol.cluster_views import OutsideReport, RaftInfo
+from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.sim.rest import Part
@@ -217,22 +216,6 @@ class SerfRequests(Protocol):
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
         """Change the keyring of all nodes; fail unless every node confirms it."""
-        ...
-
-
-@runtime_checkable
-class RaftAccess(Protocol):
-    """A backend that can query Raft servers, and send them client requests."""
-
-    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Return the Raft state of running servers, skipping any that are unresponsive."""
-        ...
-
-    def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
-        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`.
-
-        A client that `is_local` is on the node's side of any partition.
-        """
         ...
 
 

@@ -51,7 +51,11 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Seconds between two evaluations as a step's condition. The runs of seeds depend on it."""
     NEEDS_TWO: ClassVar[bool] = False
     """Whether the check needs one node's view of another."""
+    NEEDS_CORE: ClassVar[bool] = False
+    """Whether it needs the packets or the states of the protocol code, which the model lacks."""
     NEEDS_RAFT: ClassVar[bool] = False
+    AWAITS_ELECTION: ClassVar[bool] = False
+    """Whether its time limit depends on the speed of elections, rather than on that of gossip."""
     NEEDS_MEMBER: ClassVar[bool] = False
     """Whether it has no meaning for an application with its own gossip protocol."""
     NEEDS_SERF: ClassVar[bool] = False
@@ -67,6 +71,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether no later effect of a fault can undo a pass."""
     IS_AVERAGE: ClassVar[bool] = False
     """Whether its result depends on the length of the run, even in a cluster at rest."""
+    IS_SAFETY: ClassVar[bool] = False
+    """Whether its failure is worse than any outage."""
     NEEDS_NODES: ClassVar[bool] = True
     """Whether a check that expects a healthy state fails while no node is running."""
     NEEDS_TRAFFIC: ClassVar[bool] = False

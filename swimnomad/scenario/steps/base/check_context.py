@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
+from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.node_set import NodeSet
@@ -31,7 +32,7 @@ class Judgement(Value, frozen=True):
         breach: What happened at `broken`, if that is known.
         still_fails: A quick test that one cause of the failure remains, given the same nodes. It
             spares a large cluster a whole evaluation after each change.
-        shows_lost_data: Whether it has found a lost or duplicated write, or a stale read.
+        finding: Makes an event, from the time, for what the result must show apart from the check.
         count: The number that the check limits, if it is a count.
         is_unknown: Whether the check could not find the answer.
     """
@@ -42,7 +43,7 @@ class Judgement(Value, frozen=True):
     broken: float | None = None
     breach: str = ""
     still_fails: Callable[[], bool] | None = None
-    shows_lost_data: bool = False
+    finding: Callable[[float], RunEvent] | None = None
     count: int = 0
     is_unknown: bool = False
 
@@ -54,7 +55,7 @@ class Counts(Value, frozen=True):
     false_positives: int
     errors: int
     violations: int
-    leader_changes: int
+    of_features: Mapping[str, int]
 
 
 class Scene(Value, frozen=True):

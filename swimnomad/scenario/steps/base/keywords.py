@@ -1,11 +1,11 @@
 """The names of steps and checks in scenario files, which are the tags of their classes."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from types import ModuleType
+from itertools import chain
 
 import msgspec
 
-from swimnomad.scenario.spec.features import declared
+from swimnomad.scenario.spec.features import classes_of, declared
 
 
 def word_of(kind: type[msgspec.Struct]) -> str:
@@ -16,37 +16,34 @@ def word_of(kind: type[msgspec.Struct]) -> str:
 class Vocabulary[Kind: msgspec.Struct](Mapping[str, type[Kind]]):
     """The steps or the checks, by name: first the engine's, and then those of the features.
 
+    A lookup imports their modules only up to the one that has the name.
+
     Args:
         base: Their base class.
-        feature_module: The name of the module in which a feature defines them.
         modules: The modules in which the engine defines them.
+        feature_module: The name of the module in which a feature defines them.
     """
 
-    def __init__(self, base: type[Kind], feature_module: str, *modules: ModuleType) -> None:
-        self._base, self._feature_module = base, feature_module
-        values = (one for module in modules for one in vars(module).values())
-        own = (one for one in values if isinstance(one, type) and issubclass(one, base))
-        self._known = dict(_named(own))
-        self._own = tuple(self._known)
+    def __init__(self, base: type[Kind], modules: Iterable[str], feature_module: str) -> None:
+        self._base, self._modules, self._feature_module = base, tuple(modules), feature_module
+        self._found: dict[str, type[Kind]] = {}
 
     def __getitem__(self, word: str) -> type[Kind]:
-        if word not in self._known:  # Import the features only up to the one that has the word.
-            for name, kind in self._of_features():
-                if name == word:
-                    self._known[name] = kind
-                    break
-        return self._known[word]
+        if word not in self._found:
+            kind = next((kind for kind in self._kinds() if word_of(kind) == word), None)
+            if kind is None:
+                raise KeyError(word)
+            self._found[word] = kind
+        return self._found[word]
 
     def __iter__(self) -> Iterator[str]:
-        yield from self._own
-        yield from (word for word, _ in self._of_features())
+        return map(word_of, self._kinds())
 
     def __len__(self) -> int:
-        return sum(1 for _ in self)
+        return sum(1 for _ in self._kinds())
 
-    def _of_features(self) -> Iterator[tuple[str, type[Kind]]]:
-        return _named(declared(self._base, self._feature_module))
-
-
-def _named[Kind: msgspec.Struct](kinds: Iterable[type[Kind]]) -> Iterator[tuple[str, type[Kind]]]:
-    return ((word, kind) for kind in kinds if (word := word_of(kind)))
+    def _kinds(self) -> Iterator[type[Kind]]:
+        own = (kind for module in self._modules for kind in classes_of(module))
+        for kind in chain(own, declared(self._base, self._feature_module)):
+            if issubclass(kind, self._base) and word_of(kind):
+                yield kind

@@ -32,7 +32,7 @@ class Scenario(Setup, frozen=True):
     def features(self) -> set[str]:
         """The features that the cluster and the steps use."""
         of_steps = (step.args.feature for step in all_steps(self.steps))
-        return {*self.cluster.features, *filter(None, of_steps)}
+        return {*self.cluster.features, *filter(None, of_steps), *["drills"] * self.drill}
 
     @property
     def lists_unfinished_steps(self) -> bool:

@@ -26,7 +26,6 @@ from swimnomad.scenario.steps.base.backend import (
     CpuLimits,
     Growth,
     LinkRules,
-    RaftAccess,
     ability,
 )
 lazy from swimnomad.scenario.spec.limits import exceeded_limit
@@ -71,6 +70,8 @@ class StepContext:
 
     def __post_init__(self) -> None:
         self.facts = self.stream.facts
+        self.upkeep = Agenda()
+        """The actions that may recur forever, such as restarts, so that no run waits for them."""
         self.lasting = LastingFaults(self.cluster, self.backend, self.stream, self.agenda)
         """The active faults."""
         self.settings = _SettingsByNode(self.cluster)
@@ -180,7 +181,7 @@ class StepContext:
         """Raise `UsageError` if further nodes would exceed a limit; see `exceeded_limit`."""
         nodes = self.facts.nodes
         live = len(nodes.with_life("running")) + len(nodes.with_life("paused"))
-        live += sum(life in ("running", "paused") for life in self.facts.clients.lives.values())
+        live += sum(life in ("running", "paused") for life in self.facts.nodes.clients.values())
         regions = nodes.server_regions(filter(nodes.is_live, nodes.places.servers))
         regions += server_regions
         if text := exceeded_limit(self.cluster, self.backend.name, live + added, sorted(regions)):
@@ -222,7 +223,7 @@ class StepContext:
             await ability(self.backend, CpuLimits).limit_cpu(name, share)
 
     async def settled[Args: msgspec.Struct](self, args: Args) -> Args:
-        """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.
+        """Return the arguments with roles and `of STEP` replaced by nodes or zones.
 
         Raises:
             UsageError: If there is no leader, or the step acted on no node.
@@ -242,55 +243,20 @@ class StepContext:
             names.update(dict.fromkeys(await self._resolve_target(target, names)))
         return next(iter(names)) if isinstance(value, str) else tuple(names)
 
-    async def lacks_leader(self, args: msgspec.Struct) -> bool:
-        """Return whether the arguments name a Raft role while running servers have no leader."""
-        if not any(raft_role(target) for _, targets in target_lists(args) for target in targets):
-            return False
-        groups = self.facts.nodes.groups(self.facts.nodes.running_servers)
-        return None in [await leading(self.backend, servers) for servers in groups]
+    async def wait_for_targets(self, args: msgspec.Struct) -> None:
+        """Wait, if that can help, until the roles among some arguments select a node."""
+
+    def check_join(self, names: Sequence[str]) -> None:
+        """Raise `UsageError` if these nodes must not join each other."""
+
+    def check_relabel(self, name: str, label: str) -> None:
+        """Raise `UsageError` if a node must not take its data to the cluster with this label."""
 
     async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
-        """Resolve a Raft role or `of STEP`; return any other target unchanged."""
+        """Resolve `of STEP`; return any other target unchanged."""
         facts = self.facts
         if (step := of_step(target)) is not None:
             if not (names := facts.nodes.hit_by(step)):
                 raise UsageError(f"{target}: no matching node at this point of the run")
             return names
-        if (role := raft_role(target, facts.nodes.places)) is None:
-            return (target,)
-        chosen: list[str] = []
-        for servers in facts.nodes.groups(facts.nodes.running_servers):
-            if role.region not in ("", facts.nodes.regions.get(servers[0])):
-                continue
-            if (leader := await leading(self.backend, servers)) is None:
-                raise UsageError(f"{target}: there is no leader at this point of the run")
-            place_of = {
-                name: facts.nodes.places[name] if role.selects_zone else name for name in servers
-            }
-            leaders_place = place_of[leader]
-            others = [
-                place
-                for place in place_of.values()
-                if place != leaders_place and place not in taken
-            ]
-            if not role.is_leader and not others:
-                raise UsageError(f"{target}: no matching node at this point of the run")
-            chosen.append(leaders_place if role.is_leader else self.rng.choice(others))
-        if not chosen:
-            raise UsageError(f"{target}: no server is running in that region")
-        return chosen
-
-
-async def leading(backend: Backend, names: Sequence[str]) -> str | None:
-    """Return the leader among some running servers, or None.
-
-    A partitioned leader may briefly still claim to lead, so the highest term wins. A real leader
-    that is too busy to reply counts if its followers name it.
-    """
-    views = await ability(backend, RaftAccess).raft_views(names)
-    claims = [(view.term, name) for name, view in views.items() if view.leader == name]
-    silent = set(names) - views.keys()
-    claims += [
-        (view.term, name) for view in views.values() for name in silent if view.leader == name
-    ]
-    return max(claims)[1] if claims else None
+        return (target,)

@@ -70,6 +70,8 @@ class StepTraits(Value, frozen=True, rename=_key):
     """The minimum and maximum of each integer argument."""
     ENDED_BY: ClassVar[str] = ""
     """The step that undoes this step; empty if the effect ends automatically."""
+    NEEDS_CORE: ClassVar[bool] = False
+    """Whether it needs the packets or the states of the protocol code, which the model lacks."""
     NEEDS_RAFT: ClassVar[bool] = False
     NEEDS_MEMBER: ClassVar[bool] = False
     """Whether it has no meaning for an application with its own gossip protocol."""

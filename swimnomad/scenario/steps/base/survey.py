@@ -1,9 +1,12 @@
 """What a step or check can know about its scenario while it validates its arguments."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
+from copy import copy
 from itertools import chain
+from typing import Self
 
 from swimnomad.base.names import OUTSIDE
+from swimnomad.products.program import Program
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -34,16 +37,12 @@ class Survey:
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, StepTraits] = {}
         """The steps so far by ID."""
+        self.programs: list[Program] = []
+        """The programs that nodes run, without the unknown ones."""
         self.updates = 0
         """The number of updates that the steps so far send, including repetitions."""
         self.stopped: set[str] = set()
         """The nodes that the steps so far may have stopped. They do not count towards a limit."""
-
-    def program_problems(
-        self, settings: Mapping[str, object], key: str, label: str = ""
-    ) -> Problems:
-        """Yield errors for a step's `overrides` and `label` that the nodes' programs lack."""
-        raise NotImplementedError
 
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""
@@ -74,6 +73,24 @@ class Rules:
     def __init__(self, survey: Survey) -> None:
         self.survey, self.cluster, self.on = survey, survey.cluster, survey.on
 
+    def following(self, survey: Survey) -> Self:
+        """Return a copy for a copy of the survey. It shares the attributes, so only rebind them."""
+        rules = copy(self)
+        rules.survey = survey
+        return rules
+
     def cluster_problems(self) -> Problems:
         """Yield the errors of the `cluster` section, unless it describes an attached cluster."""
+        yield from ()
+
+    def pool_problems(self) -> Problems:
+        """Yield the errors of `cluster` that also depend on the steps."""
+        yield from ()
+
+    def refusals(self, word: str, key: str, *, is_universal: bool, needs_member: bool) -> Problems:
+        """Yield why the nodes cannot take a step or check; see the traits of those names."""
+        yield from ()
+
+    def step_problems(self, args: StepTraits, key: str) -> Problems:
+        """Yield the errors of the next step. The survey knows the nodes that it starts."""
         yield from ()

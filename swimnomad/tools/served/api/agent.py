@@ -7,6 +7,12 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from swimnomad.base.names import Address, Value
+from swimnomad.features.clients.on_sim import ClientBackend
+from swimnomad.features.clients.sim_client import SimClient
+from swimnomad.features.servers.sim.cluster import server_on
+from swimnomad.features.servers.sim.process_loop import ProcessLoop
+from swimnomad.features.servers.sim.sessions import Sessions
+from swimnomad.features.servers.sim.waits import SimConsensus
 from swimnomad.live.agent.state_watch import StateWatch
 from swimnomad.live.logs.event_log import EventLog
 from swimnomad.live.logs.log import AgentLog, level_of
@@ -34,10 +40,6 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.cores import nomad_core_of
 from swimnomad.sim.host import Host
-from swimnomad.sim.nomad_clients import SimClient
-from swimnomad.sim.servers.process_loop import ProcessLoop
-from swimnomad.sim.servers.sessions import Sessions
-from swimnomad.sim.servers.waits import SimConsensus
 from swimnomad.tools.served.api import facades
 from swimnomad.tools.served.api.machine import RESOURCES
 from swimnomad.tools.served.api.metering import Metering
@@ -80,7 +82,7 @@ class SimAgent:
         self._backend = backend = agents.run.backend
         self.client = host.core if isinstance(host.core, SimClient) else None
         self.core = None if self.client else _nomad_core(host.core, host.region)
-        self.server = backend.cluster.server(host.name)
+        self.server = server_on(backend.cluster, host.name)
         self.log = AgentLog(wall_time=self._wall_time)
         self.on_exit: list[Callable[[], None]] = []
         self._is_metered = False
@@ -195,7 +197,7 @@ class SimAgent:
         assert self.server is not None
         if (node := self.server.state.node(node_id)) is None:
             return None
-        host = self._backend.client_hosts.get(node.name)
+        host = self._backend.hosts.get(node.name)
         if host is None or not isinstance(client := host.core, SimClient):
             return None
         if client.servers.in_order[:1] != (self.server.address,):
@@ -205,9 +207,10 @@ class SimAgent:
 
     def _complete_node(self, node: Node) -> Node:
         # The record may be a real client's, or from a restored snapshot.
-        if not (self._backend.client_hosts and self._backend.client_nodes.is_simulated(node)):
+        backend = self._backend
+        if not (isinstance(backend, ClientBackend) and backend.has_simulated(node)):
             return node
-        registered_at = self._backend.client_nodes.registered_at.get(node.name, self._wall_time())
+        registered_at = backend.client_nodes.registered_at.get(node.name, self._wall_time())
         return facades.completed(node, self._agents.http_address(node.name), registered_at)
 
     # --- log and events ---------------------------------------------------------------------------

@@ -7,6 +7,7 @@ from functools import partial
 from starlette.types import Scope
 
 from swimnomad.base.names import Address
+from swimnomad.features.servers.sim.cluster import RaftCluster
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.protocol.swim.effects import Event
@@ -94,8 +95,8 @@ class SimApi:
 
     def _start_schedulers(self) -> None:
         """Start one on each server, since any of them may become the leader."""
-        if servers := self.run.backend.cluster.servers:
-            for name in servers.running:
+        if isinstance(cluster := self.run.backend.cluster, RaftCluster):
+            for name in cluster.servers.running:
                 self[name].start_scheduler()
 
     def _on_boot(self, host: Host) -> None:

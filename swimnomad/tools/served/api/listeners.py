@@ -16,6 +16,7 @@ from starlette.types import Receive, Scope, Send
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError, error_text
+from swimnomad.features.servers.sim.cluster import server_on
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import failure_answer, text_answer
 from swimnomad.live.http.handshake import TlsHandshake
@@ -116,7 +117,7 @@ class Listeners:
             nursery.start_soon(self._connections.serve, stream, address)
 
     def _queue_of(self, address: Address) -> RequestQueue:
-        is_server = self.api.run.backend.cluster.server(self._names[address])
+        is_server = server_on(self.api.run.backend.cluster, self._names[address])
         return self._server_queue if is_server else self._other_queue
 
     def close(self) -> None:

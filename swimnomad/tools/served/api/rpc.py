@@ -12,6 +12,9 @@ from typing import Protocol, cast
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.features.servers.sim.sessions import Sessions
+from swimnomad.features.servers.sim.transport import RPC_PORT, AgentCall, Failed, Report
+from swimnomad.features.servers.sim.waits import Wait
 from swimnomad.live.rpc.failures import CONNECTION_LOST, RpcFailed, no_connection, relayed
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.api.events import Streamed
@@ -20,9 +23,6 @@ from swimnomad.nomad.api.operators import OperatorSnapshotRestore, OperatorSnaps
 from swimnomad.nomad.interfaces.node_links import NodeLink, NodeLinks
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.protocol.raft.inputs import Failure
-from swimnomad.sim.servers.sessions import Sessions
-from swimnomad.sim.servers.transport import RPC_PORT, AgentCall, Failed, Report
-from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World
 from swimnomad.tools.served.api.tasks import SimTasks
 

@@ -11,6 +11,7 @@ from typing import NoReturn
 from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.base.names import OUTSIDE_HOST, Operation
 from swimnomad.errors import UsageError
+from swimnomad.features.servers.sim.waits import Wait
 from swimnomad.live.logs.log import LogSubscription, level_of
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.interfaces.failures import coded
@@ -23,7 +24,6 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.host import Host
-from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World
 from swimnomad.tools.served.api.machine import idle_reading
 from swimnomad.tools.served.api.tasks import SimTasks

@@ -14,6 +14,8 @@ from typing import Any
 import outcome
 
 from swimnomad.base.incremental import Incremental, run_now
+from swimnomad.features.servers.sim.process_loop import ProcessLoop
+from swimnomad.features.servers.sim.waits import Wait, Wake
 from swimnomad.live.http import app
 from swimnomad.live.logs.log import AgentLog
 from swimnomad.live.logs.logging_bridge import LoggingBridge
@@ -22,8 +24,6 @@ from swimnomad.nomad.client import rpc
 from swimnomad.nomad.process import leaving
 from swimnomad.nomad.routing import access
 from swimnomad.sim.schedule import Schedule
-from swimnomad.sim.servers.process_loop import ProcessLoop
-from swimnomad.sim.servers.waits import Wait, Wake
 
 Task = Coroutine[Wait, Any, None]
 

@@ -6,6 +6,7 @@ from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.base.texts import printable
 from swimnomad.errors import OperationError
+from swimnomad.features.clients.on_sim import ClientBackend
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.swim.inputs import JoinTarget
 from swimnomad.scenario.backends.sim.backend import SimBackend
@@ -66,3 +67,7 @@ class ServedBackend(SimBackend):
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return ServedCores(cluster, self._tags, self.admission)
+
+
+class ServedServers(ServedBackend, ClientBackend):
+    """A served cluster with Raft, to which Nomad's clients can be added."""

@@ -8,8 +8,9 @@ from time import monotonic  # noqa: TID251 - only for the time limit
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.forecast import run_cost
+from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, JobCrashed
@@ -44,7 +45,7 @@ class Question:
         self._finished: dict[tuple[int, int], Result] = {}
         # The estimate knows nothing of storms, which can take hours at the sizes of the model.
         costs = [run_cost(self.scenario(end), grid.on) for end in (0, len(self.values) - 1)]
-        is_cheap = grid.on == "sim" and max(costs) <= FAR_END_SECONDS_MAX
+        is_cheap = capabilities(grid.on).is_exact_simulator and max(costs) <= FAR_END_SECONDS_MAX
         self.search = Search(len(self.values), seeds, checks_far_end=is_cheap)
         self._steps = self.search.steps()
         self._request: Request = next(self._steps)

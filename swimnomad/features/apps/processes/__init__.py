@@ -1,0 +1,1 @@
+"""Connects the processes of the user's code to the simulated cluster and the run."""

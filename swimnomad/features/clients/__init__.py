@@ -1,0 +1,1 @@
+"""Nomad's clients, which do not gossip but send heartbeats to the servers."""

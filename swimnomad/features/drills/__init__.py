@@ -1,0 +1,1 @@
+"""Drills, which inject one fault at a time and measure what each one costs."""

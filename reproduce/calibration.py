@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 
 from reproduce.measurements import write_section
 from reproduce.tuned import FRESH_SEEDS
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.batch.many import Job

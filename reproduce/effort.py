@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class Effort(Value, frozen=True):

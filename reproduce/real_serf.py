@@ -25,7 +25,8 @@ from pathlib import Path
 from subprocess import PIPE
 
 from reproduce.numbers import median, percentile
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.isolation import check_possible, end_with_the_command, isolated
 from swimnomad.live.hosts.network import TOOLS, HostNetwork, address_of, inside

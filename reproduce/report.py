@@ -7,7 +7,7 @@ from reproduce.expectations import EXPECTATIONS
 from reproduce.reasons import REASONS, UNKNOWN
 from reproduce.rows import Measurement, Verdict, judge
 from reproduce.setups import SETUPS
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 HEAD = """\

@@ -3,7 +3,7 @@
 import math
 from enum import Enum
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class Band(Value, frozen=True):

@@ -12,8 +12,8 @@ that is free only for moments falls behind. How long it took theirs is not known
 from collections import deque
 from typing import Any
 
-from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.effects import Core, Effect, Emit
 from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.protocol.swim.node import SwimNode

@@ -1,7 +1,7 @@
 """What is asked of starved members, real and simulated, and how an answer is counted."""
 
 from reproduce.numbers import median
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 SIZE = 100
 QUIET = 5.0

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.tune.conclusion import changes_text
 from swimnomad.tools.tune.search import SEEDS_APART, Effort, SettingsSearch

@@ -19,7 +19,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.results.measures import all_figures

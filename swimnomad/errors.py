@@ -105,3 +105,9 @@ class OperationError(SwimnomadError):
 def error_text(error: OSError) -> str:
     """Return an OS error message as Go would print it, for example `connection refused`."""
     return os.strerror(error.errno).lower() if error.errno else str(error)
+
+
+def check_range(field: str, value: float, low: float, high: float) -> None:
+    """Raise `OutOfRange` unless the value of a field is between `low` and `high`."""
+    if not low <= value <= high:  # Also rejects NaN.
+        raise OutOfRange(field, value, low, high)

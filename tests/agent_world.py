@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 
 import trio
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.incremental import Incremental
 from swimnomad.base.names import Address, Operation
 from swimnomad.errors import OperationError

@@ -7,7 +7,8 @@ from typing import Literal, cast
 
 from reproduce.diagnosis.cluster import TWIN, LoggingCluster
 from reproduce.diagnosis.scoring import HEALTHY, Incident
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.products.catalog import product_named
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.sim.converged import converge

@@ -12,8 +12,8 @@ from reproduce.effort import Effort
 from reproduce.numbers import mean, median, percentile
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.events import NodeSuspected, PingCompleted
 from swimnomad.sim.host import Host
 from swimnomad.sim.network import Link

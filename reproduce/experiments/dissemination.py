@@ -9,8 +9,8 @@ from reproduce.effort import Effort
 from reproduce.numbers import mean
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.events import NodeUpdated
 from swimnomad.protocol.swim.inputs import UpdateMeta
 from swimnomad.sim.network import Link

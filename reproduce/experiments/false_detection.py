@@ -5,8 +5,8 @@ import math
 from reproduce.effort import Effort
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.sim.network import Link
 
 SIZE = 50

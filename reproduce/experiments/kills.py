@@ -4,8 +4,8 @@ from reproduce.effort import Effort
 from reproduce.numbers import median, percentile
 from reproduce.pool import Pool, Settings, settings_of
 from reproduce.rows import Measurement
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.sim.network import Link
 
 NAMESPACES = Link(Latency("normal", 0.002, 0.001), loss=0.01)

@@ -14,7 +14,7 @@ from reproduce.numbers import ratio
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
 from reproduce.stalling import GoOn, Stall
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 SIZE = 128
 QUIET = 5.0

@@ -11,7 +11,7 @@ from reproduce.effort import Effort
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
 from swimnomad.base.faults import Direction, LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.events import NodeJoined, NodeLeft
 
 SIZE = 1000

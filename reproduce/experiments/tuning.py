@@ -7,8 +7,8 @@ from reproduce.numbers import median, ratio
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
 from reproduce.stalling import Stall
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.sim.network import Link
 
 SLOW_COUNTS = (1, 1, 1, 1, 4, 4, 8, 8, 16, 32)

@@ -16,7 +16,8 @@ from pathlib import Path
 from reproduce.load import cases
 from reproduce.load.cases import CASES, WINDOW, Burst, Case, Figures, RingFault, Steady
 from reproduce.testbed import Testbed
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.live.hosts.network import inside, tcp_socket_on
 
 WARM_UP = {"alertmanager": 60}

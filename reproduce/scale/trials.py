@@ -9,7 +9,7 @@ import random
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 

@@ -4,10 +4,11 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth, Burst, LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import decode_text
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 EXAMPLE = '{"hosts": ["127.0.0.2"], "loss": 0.2, "latency": {"a": 0.05}}'

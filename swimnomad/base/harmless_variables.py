@@ -3,8 +3,8 @@
 import re
 from collections.abc import Mapping
 
-from swimnomad.base.names import REDACTED
 from swimnomad.base.redaction import redact
+from swimnomad.base.values import REDACTED
 
 _NAMES = frozenset(
     """

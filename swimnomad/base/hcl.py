@@ -17,8 +17,8 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from swimnomad.base.names import Value
 from swimnomad.base.texts import foreign_syntax_in, plain_lines
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError
 
 DEPTH_MAX = 32

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Literal
 from xml.etree import ElementTree
 
-from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 
 Outcome = Literal["passed", "failure", "error", "skipped"]
 _COUNTERS = {"failures": "failure", "errors": "error", "skipped": "skipped"}

@@ -1,87 +1,18 @@
-"""Basic types shared by all packages: values, addresses, streams and operation IDs."""
+"""How hosts, connections and operations are identified."""
 
 import ipaddress
-from collections.abc import Callable
-from functools import lru_cache, partial
-from typing import NamedTuple, cast
+from functools import lru_cache
+from typing import NamedTuple
 
-import msgspec
-
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
-REDACTED = "<redacted>"
-"""The text that is shown in place of a secret."""
 HOST_NAME_MAX = 64
 """Length of the longest host name on Linux."""
 PORT_MAX = 65_535
 MEMBERS_CACHED = 16_384
 """Size of per-member caches. Members are visited in rotation, so in a larger cluster each entry is
 evicted before it is reused."""
-
-
-class Value(msgspec.Struct, frozen=True):
-    """Base class of messages, inputs, effects and events: immutable and compared by value.
-
-    This is a msgspec struct because it is several times cheaper to construct than a frozen
-    dataclass, and a node creates several per packet. Hot types set `gc=False`, which is safe for
-    values that cannot be part of a reference cycle.
-    """
-
-
-class Redacted(Value, frozen=True):
-    """A value whose `repr` hides secrets, to keep them out of logs and tracebacks."""
-
-    def __repr__(self) -> str:
-        fields = (f"{name}={_shown(name, getattr(self, name))}" for name in self.__struct_fields__)
-        return f"{type(self).__name__}({', '.join(fields)})"
-
-
-def _shown(name: str, value: object) -> str:
-    if isinstance(value, str) and value and name.endswith(SECRET_NAMES):
-        return REDACTED
-    if isinstance(value, dict):  # For example, settings keyed by path.
-        return "{" + ", ".join(f"{key!r}: {_shown(str(key), value[key])}" for key in value) + "}"
-    return repr(value)
-
-
-SECRET_NAMES = ("token", "secret_id", "encrypt")
-"""Suffixes of the field names that hold secrets."""
-
-
-def encodable[Data](data: Data) -> Data:
-    r"""Return the data in a form that can be encoded as JSON.
-
-    A peer's name can be any bytes, and those that are not UTF-8 are kept as lone surrogates. If the
-    data has any, the result is a copy with escapes such as `\udcae`, as `printable` writes them.
-    """
-    try:
-        msgspec.json.encode(data)
-    except UnicodeEncodeError:
-        return cast("Data", map_strings(_escape_surrogates, data))
-    return data
-
-
-def _escape_surrogates(text: str) -> str:
-    return text.encode(errors="backslashreplace").decode()
-
-
-def map_strings(convert: Callable[[str], str], data: object) -> object:
-    """Return a copy of nested data in which each non-ASCII string or key is converted."""
-    inner = partial(map_strings, convert)
-    match data:
-        case str() if not data.isascii():
-            return convert(data)
-        case dict():
-            return {inner(key): inner(value) for key, value in data.items()}
-        case list():
-            return list(map(inner, data))
-        case tuple():
-            return tuple(map(inner, data))
-        case msgspec.Struct():
-            fields = {name: inner(value) for name, value in msgspec.structs.asdict(data).items()}
-            return msgspec.structs.replace(data, **fields)
-        case _:
-            return data
 
 
 class Address(NamedTuple):

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote
 from weakref import WeakSet
 
-from swimnomad.base.names import REDACTED
+from swimnomad.base.values import REDACTED
 lazy from swimnomad.base.url_masking import mask_urls
 
 _WORDS = ("pass", "token", "secret", "credential", "encrypt", "auth", "key", "bearer", "cookie")

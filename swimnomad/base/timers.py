@@ -5,7 +5,7 @@ A timer is a hashable key that names what it was set for. Each core has its own 
 
 from typing import final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class SetTimer[Key](Value, frozen=True, gc=False):

@@ -6,7 +6,7 @@ Webhooks, legacy tokens and signed links keep their secret there, and nothing ma
 import re
 from itertools import takewhile
 
-from swimnomad.base.names import REDACTED
+from swimnomad.base.values import REDACTED
 
 _HARMLESS_SEGMENTS = frozenset(
     """

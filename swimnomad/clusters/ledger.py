@@ -15,7 +15,7 @@ from typing import IO
 import msgspec
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.clusters.history import ActiveFault, PastFault, update_history
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
 from swimnomad.live.cluster.state import Condition, state_lock

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from operator import itemgetter
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 
 PROCESS_STATES = {
     "kill": "lost: {} is killed",

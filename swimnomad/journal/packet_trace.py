@@ -18,7 +18,8 @@ from msgspec import convert
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Stream, Value, address_at
+from swimnomad.base.names import Address, Stream, address_at
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.journal.flights import Flight, Flights
 from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of

@@ -1,6 +1,6 @@
 """The data that a journal records at boot so that a Raft core can be rebuilt."""
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark

@@ -3,7 +3,7 @@
 import random
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.config.agent import NODE_ID_BITS
 from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
 from swimnomad.protocol.serf.config import SerfConfig

@@ -11,7 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig

@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding

@@ -10,7 +10,8 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.nomad.api.agents import AgentHost, AgentProfile, HostFound, Profile
 from swimnomad.nomad.api.events import EventStream, Streamed

@@ -1,6 +1,6 @@
 """The timings of a Nomad server from which scenarios compute their limits."""
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 HOLD_TIME = 5.0
 """Seconds that a request waits for a leader (Nomad's RPCHoldTimeout)."""

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Annotated, Any
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.timings import GRACEFUL_TIMEOUT, HeartbeatSettings
 from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 

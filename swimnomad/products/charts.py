@@ -5,7 +5,7 @@ Source: the `values.yaml` and templates of hashicorp/consul-k8s (charts/consul),
 bitnami/charts, as of August 2026.
 """
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class Chart(Value, frozen=True, kw_only=True):

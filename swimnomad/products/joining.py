@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Places = tuple[str, ...]
 """Dotted configuration keys, at any depth, and flags, which start with a dash."""

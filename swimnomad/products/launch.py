@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.products.state import load_definition
 from swimnomad.protocol.cluster_events import QueueName
 lazy from swimnomad.products.state.views import Member

@@ -2,7 +2,7 @@
 
 import re
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class LogFormat(Value, frozen=True, kw_only=True):

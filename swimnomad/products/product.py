@@ -6,8 +6,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from swimnomad.base.names import Value
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import AgentDefaults
 from swimnomad.products.joining import Joining, Places

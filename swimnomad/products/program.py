@@ -10,8 +10,8 @@ from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
-from swimnomad.base.names import REDACTED, Value
 from swimnomad.base.texts import printable
+from swimnomad.base.values import REDACTED, Value
 from swimnomad.errors import UsageError
 from swimnomad.products.launch import Launcher, LeaderSource, MemberSource, Placeholders, expand
 from swimnomad.products.product import Product

@@ -8,7 +8,7 @@ since the cluster was ready, or since the recording started.
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 Life = Literal["absent", "running", "paused", "killed", "left"]

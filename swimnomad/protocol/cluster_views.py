@@ -2,7 +2,7 @@
 
 from typing import Literal, NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Seen = Literal["alive", "failed", "left", "none"]
 """A member's status in an observer's list; `none` if it is not listed."""

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from swimnomad.base.durations import duration_text
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings

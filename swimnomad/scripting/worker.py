@@ -19,7 +19,7 @@ import outcome
 import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.runtime.lifeline import connect_to_parent

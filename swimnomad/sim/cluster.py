@@ -8,7 +8,8 @@ from typing import Literal, Protocol
 
 import msgspec
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import NODE_ID_BITS, AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig

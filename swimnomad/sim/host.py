@@ -13,9 +13,11 @@ from collections.abc import Callable, Hashable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
-from swimnomad.base.faults import FaultTable, Latency
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.latency import Latency
+from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, ReconnectTick
 from swimnomad.protocol.swim.effects import (

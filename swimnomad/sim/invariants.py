@@ -64,8 +64,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Value
 from swimnomad.base.timers import TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.bounds import MEAN_WAITS
 from swimnomad.protocol.serf.events import Lifecycle, Status

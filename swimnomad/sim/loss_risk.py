@@ -8,7 +8,7 @@ import math
 from collections.abc import Sequence
 from functools import lru_cache
 
-from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
+from swimnomad.base.fault_table import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.protocol.raft.config import HEARTBEATS_PER_TIMEOUT, RaftConfig, heartbeat_gap
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.sim.network import Link

@@ -9,19 +9,18 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 from zlib import crc32
 
+from swimnomad.base.fault_table import RETRANSMISSION_TIMEOUT, FaultTable, Line
 from swimnomad.base.faults import (
     HEADER_BYTES_V4,
     HEADER_BYTES_V6,
-    RETRANSMISSION_TIMEOUT,
     Bandwidth,
     Burst,
-    FaultTable,
-    Latency,
-    Line,
     Transport,
     check_mtu,
 )
-from swimnomad.base.names import OUTSIDE_HOST, Address, Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.names import OUTSIDE_HOST, Address
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.traffic import MtuCounts

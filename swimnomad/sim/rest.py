@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum, auto
 from typing import NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 LONG_WAIT = 600.0
 """The seconds from which a run skips a wait in which nothing happens, or leaves it out."""

@@ -8,7 +8,7 @@ import random
 from collections import deque
 from collections.abc import Callable
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.sim.schedule import Schedule
 
 Action = Callable[[], None]

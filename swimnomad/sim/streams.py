@@ -14,7 +14,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import ClassVar, Protocol
 
-from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
+from swimnomad.base.fault_table import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.protocol.wire.cache import keep_in_flight

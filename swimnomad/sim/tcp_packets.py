@@ -20,8 +20,9 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
-from swimnomad.base.names import Address, Value
+from swimnomad.base.fault_table import RETRANSMISSION_TIMEOUT
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.streams import DIAL_ATTEMPTS_MAX, SYN_TIMEOUT
 

@@ -10,19 +10,16 @@ from hypothesis import strategies as st
 
 from swimnomad.base import faults
 from swimnomad.base.fault_json import EXAMPLE, fault_from_json, fault_to_json
+from swimnomad.base.fault_table import FAULTS_MAX, Delivery, FaultTable
 from swimnomad.base.faults import (
-    DELAY_MAX,
-    FAULTS_MAX,
     SIMULATED_ONLY,
     Bandwidth,
     Burst,
-    Delivery,
-    FaultTable,
-    Latency,
     LinkFault,
     Transport,
     find_simulated_only,
 )
+from swimnomad.base.latency import DELAY_MAX, Latency
 from swimnomad.errors import UsageError
 
 DATA = b"\x00" * 64
@@ -154,7 +151,7 @@ def test_faults_can_be_replaced_and_cleared() -> None:
 
 def test_table_size_and_name_length_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     assert FAULTS_MAX == 1024
-    monkeypatch.setattr("swimnomad.base.faults.FAULTS_MAX", 8)
+    monkeypatch.setattr("swimnomad.base.fault_table.FAULTS_MAX", 8)
     table = FaultTable()
     for number in range(8):
         table.set_fault(f"{number}", LinkFault(blocked=True, hosts=("10.0.0.1",)))

@@ -7,8 +7,8 @@ import time
 import pytest
 
 from reproduce.diagnosis.recorded import DIRECTORY, MIXED, recorded_incidents
-from swimnomad.base.names import REDACTED
 from swimnomad.base.redaction import KnownSecrets, redact, redact_arguments
+from swimnomad.base.values import REDACTED
 
 TOKEN = "00000000-1111-2222-3333-444444444444"
 KEY = "EXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEA="

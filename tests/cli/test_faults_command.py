@@ -8,7 +8,8 @@ import pytest
 import trio
 
 from swimnomad.base.fault_json import fault_to_json
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
+from swimnomad.base.faults import Bandwidth, Burst, LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.live.agent.agent import open_agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig

@@ -10,9 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad import __version__
-from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
+from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.journal.rendering import render
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.swim.effects import Emit

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import psutil
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.live.hosts.isolation import end_with_the_command, isolated
 from swimnomad.live.hosts.network import HostNetwork, address_of, inside
 

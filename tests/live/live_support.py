@@ -10,7 +10,8 @@ from typing import Any
 import httpx
 import trio
 
-from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.base.names import Address, Operation, Stream
+from swimnomad.base.values import Value
 from swimnomad.clusters.api import open_client, request_json
 from swimnomad.clusters.cluster import bind
 from swimnomad.clusters.places.local.processes import ProcessPlace

@@ -5,7 +5,9 @@ import random
 import numpy as np
 import pytest
 
-from swimnomad.base.faults import FaultTable, Latency, LinkFault
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text

@@ -8,7 +8,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent, SetTags
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.scenario.spec.cluster import ScenarioCluster

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency
+from swimnomad.base.faults import Bandwidth, Burst
+from swimnomad.base.latency import Latency
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml

@@ -2,7 +2,7 @@
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.features.servers.steps import (
     AwaitRaftStep,
     DiskStep,

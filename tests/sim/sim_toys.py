@@ -4,8 +4,9 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.effects import Effect, Emit, Event, SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived, Start, Timer
 from swimnomad.sim.host import Host

@@ -1,6 +1,7 @@
 import pytest
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
+from swimnomad.base.faults import Bandwidth, Burst, LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.serf.events import MemberFailed, Status

@@ -9,7 +9,8 @@ from types import ModuleType
 
 import pytest
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.gossip.core import NomadCore

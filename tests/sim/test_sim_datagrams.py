@@ -1,6 +1,7 @@
 import pytest
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import SendDatagram

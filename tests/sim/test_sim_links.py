@@ -4,7 +4,8 @@ import itertools
 
 import pytest
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
+from swimnomad.base.faults import Bandwidth, Burst, LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import OpenStream, SendDatagram

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.features.servers.sim.process_loop import ProcessLoop
 from swimnomad.features.servers.sim.sessions import KEEPALIVE_INTERVAL, Sessions

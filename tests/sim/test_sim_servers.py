@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.features.servers.sim.cluster import RaftCluster, server_on
 from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.journal.writer import Journal

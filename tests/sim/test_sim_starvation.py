@@ -2,7 +2,7 @@
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import OpenStream, SendDatagram

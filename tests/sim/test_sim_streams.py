@@ -1,7 +1,9 @@
 import pytest
 
-from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
+from swimnomad.base.names import Address, Stream
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
 from swimnomad.protocol.swim.inputs import (
     StreamEnded,

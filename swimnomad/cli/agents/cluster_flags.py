@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.live.cluster.agent_addresses import plan_places
 from swimnomad.live.cluster.spec import NODES_MAX, SIMULATED_NODES_MAX, ClusterSpec
 from swimnomad.products.catalog import product_named

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from swimnomad.base.faults import Burst, Latency, LinkFault
+from swimnomad.base.faults import Burst, LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share
 
 HOSTS_SHOWN = 3

@@ -12,7 +12,8 @@ from swimnomad.base.texts import decode_text
 from swimnomad.cli.common.options import agent_options, option, option_reader
 from swimnomad.errors import OperationError, UsageError
 lazy from swimnomad.base.fault_json import fault_from_json, fault_to_json
-lazy from swimnomad.base.faults import Latency, LinkFault
+lazy from swimnomad.base.faults import LinkFault
+lazy from swimnomad.base.latency import Latency
 lazy from swimnomad.base.names import ip_of_host
 lazy from swimnomad.cli.common.client import AgentClient, Answers
 lazy from swimnomad.cli.common.output import echo_table

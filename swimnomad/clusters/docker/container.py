@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.live.cluster.state import Condition
 
 _CONDITIONS: Mapping[str, Condition] = {"running": "running", "paused": "paused"}

@@ -21,8 +21,8 @@ import msgspec
 import trio
 
 from swimnomad.base.children import until_input_closes
-from swimnomad.base.names import Value
 from swimnomad.base.texts import decode_chunks
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.clusters.docker.container import Container, parse_container
 from swimnomad.errors import OperationError, UsageError

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple, Protocol
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.protocol.cluster_views import Seen
 

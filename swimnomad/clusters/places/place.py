@@ -14,7 +14,7 @@ from typing import Literal
 import trio
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.roster import Roster

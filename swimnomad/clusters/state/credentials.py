@@ -7,8 +7,8 @@ import ssl
 from functools import cached_property
 from pathlib import Path
 
-from swimnomad.base.names import REDACTED
 from swimnomad.base.texts import decode_text, read_file
+from swimnomad.base.values import REDACTED
 from swimnomad.clusters.trust import Trust, make_context
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import PRODUCTS

@@ -5,7 +5,7 @@ They hold no command line, variable or configuration file, since those may conta
 
 import shlex
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.products.charts import Chart, chart_named, key_for
 
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.texts import decode_chunks, read_text
+from swimnomad.base.values import Value
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import BY_NAME

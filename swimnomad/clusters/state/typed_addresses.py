@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 
 from swimnomad.base.api_addresses import HOST_AND_PORT, is_url
-from swimnomad.base.names import REDACTED
+from swimnomad.base.values import REDACTED
 from swimnomad.clusters.state.credentials import password_variables
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import PRODUCTS

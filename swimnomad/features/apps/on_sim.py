@@ -5,7 +5,7 @@ import re
 from collections.abc import Sequence
 from functools import cached_property, partial
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.facts import AppSimulated, AppTimingsSet
 from swimnomad.features.apps.sim.net.messages import Connect, SendPacket, Write
 from swimnomad.features.apps.sim.turns import Exit, Log

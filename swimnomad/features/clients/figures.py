@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Self
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import plural
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.measures import Figure, Figures, Quantity
 
 

@@ -1,6 +1,6 @@
 """The fields of a result that describe a drill."""
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.measures import Figures
 
 

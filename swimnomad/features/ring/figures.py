@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.measures import Figure, Figures, Quantity
 
 

@@ -9,7 +9,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Request = Literal["writes", "reads"]
 TOKEN_BYTES = 4.937

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Annotated, Self
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import plural
 from swimnomad.base.quantiles import nearest_rank
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.measures import Figure, Figures, Quantity
 from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds

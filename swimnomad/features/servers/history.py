@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.timings import HOLD_TIME
 from swimnomad.protocol.cluster_events import RunEvent

@@ -32,7 +32,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.servers.history import AccessKind, AccessOutcome, KeyAccess
 
 STATES_MAX = 200_000

@@ -12,7 +12,7 @@ import httpx
 import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.servers.history import ANSWER_TIME, AccessOutcome, TokenAnswer, TokenRequest
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 

@@ -11,7 +11,8 @@ from functools import partial
 import msgspec
 import trio
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.recipe import generator
 from swimnomad.live.agent.certificate_watch import CertificateWatch

@@ -10,7 +10,8 @@ import itertools
 import socket
 from collections.abc import Collection, Container, Iterator
 
-from swimnomad.base.names import PORT_MAX, Address, Value
+from swimnomad.base.names import PORT_MAX, Address
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.gossip.bind import family_of
 from swimnomad.nomad.config.blocks import SERF_RPC_PORT, Ports

@@ -8,7 +8,8 @@ from typing import Literal
 import msgspec
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Address, Redacted, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Redacted, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.state import Condition, read_json
 from swimnomad.live.runtime.whole_file import write_whole

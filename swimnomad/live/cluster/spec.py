@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.children import module_command
-from swimnomad.base.names import Value
 from swimnomad.base.node_names import unused_names
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
 from swimnomad.live.cluster.state import AgentRecord, Role, read_json

@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.runtime.processes import ProcessMark

@@ -7,8 +7,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
 from swimnomad.protocol.gossip_settings import (

@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from typing import Literal, cast
 
-from swimnomad.base.names import Value, address_at
+from swimnomad.base.names import address_at
+from swimnomad.base.values import Value
 from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event

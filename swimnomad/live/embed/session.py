@@ -8,7 +8,8 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
-from swimnomad.base.names import Operation, Value, address_at
+from swimnomad.base.names import Operation, address_at
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.live.embed.backlog import Backlog
 from swimnomad.live.embed.options import MemberOptions

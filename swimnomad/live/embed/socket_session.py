@@ -14,7 +14,8 @@ from functools import partial
 
 import trio
 
-from swimnomad.base.names import Address, Operation, Value, is_loopback
+from swimnomad.base.names import Address, Operation, is_loopback
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.live.embed.options import SERF_PORT, MemberOptions
 from swimnomad.live.embed.session import Job, MemberSession, retry_delays

@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from swimnomad.base.names import Address, Stream, Value, address_of
+from swimnomad.base.names import Address, Stream, address_of
+from swimnomad.base.values import Value
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.bind import family_of
 from swimnomad.live.gossip.counters import EndpointCounters

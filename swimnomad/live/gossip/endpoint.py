@@ -15,8 +15,9 @@ from typing import Any
 
 import trio
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.gossip.bind import BoundSockets
 from swimnomad.live.gossip.connection import NoteConnected, StreamLimits

@@ -12,7 +12,8 @@ from collections.abc import Callable
 
 import trio
 
-from swimnomad.base.faults import FaultTable, LinkFault
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address
 
 DELAYED_MAX = 65_536

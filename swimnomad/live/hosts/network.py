@@ -19,7 +19,8 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.children import module_command
-from swimnomad.base.faults import FaultTable, LinkFault, carriers_part
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault, carriers_part
 from swimnomad.base.names import HOST_NAME_MAX
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts.filter import MARK, added_rules, first_rules, host_rules

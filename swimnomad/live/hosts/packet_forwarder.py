@@ -1,7 +1,7 @@
 """A user-space packet forwarder for the faults that nftables cannot implement.
 
 These are delays, loss bursts, duplication and corruption. Not every kernel has netem, and its
-distributions differ from those in `swimnomad.base.faults`. The kernel routes only the affected
+distributions differ from those in `swimnomad.base.latency`. The kernel routes only the affected
 packets to a TUN device; this process applies the fault table and writes each back when it is due.
 UDP packets may be reordered; TCP packets between two hosts keep their order.
 
@@ -24,8 +24,9 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.faults import FaultTable, LinkFault, Transport
-from swimnomad.base.names import Value
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault, Transport
+from swimnomad.base.values import Value
 from swimnomad.errors import error_text
 
 UNDER_WAY_MAX = 100_000

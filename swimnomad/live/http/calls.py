@@ -9,7 +9,7 @@ from typing import NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from swimnomad.base.durations import parse_duration
-from swimnomad.base.names import Redacted, Value
+from swimnomad.base.values import Redacted, Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, RequestFailed
 from swimnomad.nomad.interfaces.identifiers import uuid_problem

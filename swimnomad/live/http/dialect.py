@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from swimnomad.base.names import map_strings
+from swimnomad.base.unicode import map_strings
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
 _ENCODER_AS_WRITTEN = msgspec.json.Encoder()

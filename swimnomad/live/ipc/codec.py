@@ -11,7 +11,7 @@ from typing import Annotated, Final
 
 import msgpack  # type: ignore[import-untyped]  # the package ships no types
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.fields import ApiRecord, As, Int, Named
 from swimnomad.protocol.wire.dialect import TEXT, U8, U64, Field, Schema, load_untrusted
 

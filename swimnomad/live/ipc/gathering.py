@@ -15,7 +15,7 @@ import math
 from abc import ABC, abstractmethod
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf.events import (
     Member,
     MemberEvent,

@@ -6,7 +6,7 @@ Source: serf v0.9.5, client/const.go; cmd/serf/command/agent/ipc.go.
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.live.ipc.gathering import MemberBatch, StreamEvent
 from swimnomad.nomad.api.fields import to_json

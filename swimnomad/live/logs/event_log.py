@@ -7,7 +7,8 @@ senders can cause, are logged once per cause and interval.
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from swimnomad.base.names import Address, Value, host_of_ip
+from swimnomad.base.names import Address, host_of_ip
+from swimnomad.base.values import Value
 from swimnomad.live.gossip.counters import (
     AcceptFailed,
     DatagramDropped,

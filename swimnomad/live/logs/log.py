@@ -15,8 +15,8 @@ from typing import Protocol
 import msgspec
 
 from swimnomad.base.durations import Duration
-from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.requests.monitor import LINES_MAX, lost_line
 

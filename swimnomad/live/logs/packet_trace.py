@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.tap import Tap, TappedPacket

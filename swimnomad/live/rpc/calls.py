@@ -11,7 +11,7 @@ Source: hashicorp/net-rpc-msgpackrpc, codec.go.
 from collections import deque
 from typing import Final, NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.rpc.failures import BadArguments, RpcFailed
 from swimnomad.protocol.wire.dialect import TEXT, U64, Field, Schema, pack

@@ -8,7 +8,7 @@ Source: nomad v1.0.4, nomad/structs/config/limits.go, helper/pool/pool.go.
 
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.live.rpc.yamux.session import YamuxLimits
 from swimnomad.protocol.wire.objects import OBJECT_BYTES_MAX
 

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Literal, Protocol
 
 import trio
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.live.rpc.streaming import StreamFailure, StreamPayload, encode_wrapper
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ Source: nomad v1.0.4, nomad/structs/streaming_rpc.go; client/structs/structs.go,
 
 from typing import Any, Final, NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire.dialect import BYTES, TEXT, Field, Schema, pack
 from swimnomad.protocol.wire.go_dialect import INT, Record, optional

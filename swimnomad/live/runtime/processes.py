@@ -10,7 +10,7 @@ from pathlib import Path
 import trio
 lazy import psutil  # Slow to import, and not needed on Linux.
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, error_text
 
 _POLL = 0.02

@@ -19,8 +19,9 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.base.names import Value, ip_of_host
+from swimnomad.base.names import ip_of_host
 from swimnomad.base.texts import decode_text
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.rpc.dialling import DialFailed

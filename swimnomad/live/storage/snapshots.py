@@ -16,7 +16,7 @@ from typing import BinaryIO, Final, NoReturn
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.rpc.raft.entries import decode_configuration_untrusted, encode_configuration
 from swimnomad.live.storage.sqlite_log import recovery, sync_directory

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from swimnomad.base.names import Value
 from swimnomad.base.texts import is_utf16
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, error_text
 from swimnomad.nomad.config.blocks import TlsConfig
 from swimnomad.nomad.config.ciphers import split_suites

@@ -9,7 +9,7 @@ Source: nomad v1.0.4, acl/acl.go.
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.operations import Right
 
 DENY, READ, WRITE = "deny", "read", "write"

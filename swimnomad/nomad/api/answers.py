@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class Self(Value, frozen=True):

@@ -24,7 +24,7 @@ from typing import Annotated, Any, Final, NamedTuple, Protocol, Self
 import msgspec
 
 from swimnomad.base.durations import duration_text
-from swimnomad.base.names import Redacted
+from swimnomad.base.values import Redacted
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.wire import go_dialect as go

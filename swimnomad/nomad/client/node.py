@@ -23,8 +23,9 @@ from typing import Final, Literal, assert_never
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.nodes import (
     ClientAllocs,

@@ -10,7 +10,8 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.nomad.state.records import ELIGIBLE, INITIALIZING

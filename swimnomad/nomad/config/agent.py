@@ -15,8 +15,9 @@ from typing import Literal
 import msgspec
 
 from swimnomad.base.durations import parse_duration
-from swimnomad.base.names import PORT_MAX, Address, Redacted
+from swimnomad.base.names import PORT_MAX, Address
 from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.base.values import Redacted
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.config import blocks
 from swimnomad.nomad.config.addresses import first_private_address, is_unspecified, split_advertise

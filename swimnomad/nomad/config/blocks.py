@@ -5,8 +5,9 @@ Durations are in seconds.
 
 from typing import Annotated, Literal
 
-from swimnomad.base.names import Address, Redacted, Value
+from swimnomad.base.names import Address
 from swimnomad.base.suggestions import choices
+from swimnomad.base.values import Redacted, Value
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.addresses import is_ip, split_advertise
 from swimnomad.nomad.config.keys import KeyKind

@@ -6,7 +6,7 @@ from typing import Union
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class KeyKind(enum.Enum):

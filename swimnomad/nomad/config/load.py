@@ -15,9 +15,9 @@ from typing import NamedTuple
 import msgspec
 
 from swimnomad.base import hcl
-from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import decode_text, read_file
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, error_text
 from swimnomad.nomad.config.addresses import NO_ADDRESS, ReadInterfaces, settle_address, this_host
 from swimnomad.nomad.config.agent import AgentConfig

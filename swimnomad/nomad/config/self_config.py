@@ -6,7 +6,7 @@ Durations are integer nanoseconds, secrets are redacted, and the gossip key is o
 from collections.abc import Mapping
 
 from swimnomad.base.durations import duration_text
-from swimnomad.base.names import REDACTED
+from swimnomad.base.values import REDACTED
 from swimnomad.nomad.config.agent import AgentConfig, Service
 from swimnomad.nomad.config.blocks import ServerJoin
 from swimnomad.nomad.config.keys import Block, Key, KeyKind

@@ -6,7 +6,8 @@ Source: Nomad v1.0.4, nomad/util.go: isNomadServer.
 import re
 from collections.abc import Mapping
 
-from swimnomad.base.names import MEMBERS_CACHED, Address, Value, host_of_ip, ip_of_host
+from swimnomad.base.names import MEMBERS_CACHED, Address, host_of_ip, ip_of_host
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Member, Status
 

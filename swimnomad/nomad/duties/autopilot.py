@@ -10,7 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from swimnomad.base.durations import parse_duration
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth
 from swimnomad.nomad.api.status import RaftStats

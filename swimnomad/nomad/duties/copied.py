@@ -6,7 +6,7 @@ Source: nomad v1.0.4, nomad/leader.go, diffACLPolicies, diffACLTokens.
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
-from swimnomad.base.names import Redacted
+from swimnomad.base.values import Redacted
 from swimnomad.nomad.api import acl
 from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.duties.messages import DutyTimer

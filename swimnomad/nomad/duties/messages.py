@@ -9,8 +9,9 @@ import enum
 from collections.abc import Mapping
 from typing import Any, Final, Literal
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.api.status import RaftStats, ServerIdentity

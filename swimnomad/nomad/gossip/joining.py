@@ -9,7 +9,8 @@ Source: memberlist v0.2.2, memberlist.go, Join and resolveAddr.
 import ipaddress
 from collections.abc import Awaitable, Callable, Sequence
 
-from swimnomad.base.names import PORT_MAX, Address, Value
+from swimnomad.base.names import PORT_MAX, Address
+from swimnomad.base.values import Value
 from swimnomad.nomad.interfaces.failures import errors_text
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget

@@ -9,7 +9,7 @@ import ipaddress
 from collections.abc import Mapping
 
 from swimnomad.base.harmless_variables import masked_environment
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.agents import DiskUse, HostData
 
 SKIPPED_FILE_SYSTEMS = frozenset(

@@ -9,7 +9,7 @@ Source: nomad v1.0.4, nomad/client_rpc.go, addNodeConn, getNodeConn.
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 
-from swimnomad.base.names import Redacted
+from swimnomad.base.values import Redacted
 from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.interfaces.identifiers import key_of

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 from typing import Final, Literal
 
 from swimnomad.base.durations import duration_text
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.interfaces.failures import no_leader

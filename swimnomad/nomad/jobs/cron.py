@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from cronsim import CronSim, CronSimError
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.job_records import NomadJob
 

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.incremental import Incremental
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.fields import to_json
 from swimnomad.nomad.api.job_records import NomadJob, ScalingPolicy, TaskGroup
 from swimnomad.nomad.state.work import WorkView

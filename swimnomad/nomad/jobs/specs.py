@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.nomad.api.nodes import ALL_POOL, DEFAULT_POOL
 from swimnomad.nomad.jobs.cron import periodic_problems

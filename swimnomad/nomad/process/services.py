@@ -7,7 +7,8 @@ from typing import Protocol
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.incremental import Incremental
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.agents import DiskStats, MemoryStats
 from swimnomad.nomad.interfaces.host import HostFacts
 from swimnomad.nomad.interfaces.remote import Remote

@@ -12,8 +12,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Protocol
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.nomad.interfaces.failures import no_leader
 from swimnomad.nomad.interfaces.raft_api import (

@@ -23,7 +23,7 @@ from typing import Final, NoReturn
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
 from swimnomad.nomad.state.chunks import CHUNK_BYTES, ChunkWriter, split

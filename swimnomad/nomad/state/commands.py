@@ -18,7 +18,7 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.fields import Index

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.fields import NANOSECONDS, Index
 from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Node, NodeEvent
 

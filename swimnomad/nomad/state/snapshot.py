@@ -15,7 +15,7 @@ from typing import Final, Protocol
 import msgspec
 
 from swimnomad.base.incremental import run_now
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, SwimnomadError
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.fields import Index

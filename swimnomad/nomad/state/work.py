@@ -10,7 +10,7 @@ from typing import Any, Final
 from msgspec.structs import astuple, force_setattr, replace
 
 from swimnomad.base.incremental import Incremental, run_now, sort
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.job_records import Allocation, AllocStub, Deployment, Evaluation, NomadJob
 from swimnomad.nomad.state.tables import Table
 

@@ -15,8 +15,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.quantiles import nearest_rank
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 
 INTERVAL: Final = 10.0
 """Length of an aggregation interval in seconds."""
@@ -102,10 +103,7 @@ class Recent:
     def quantiles(self, now: float) -> dict[float, float]:
         """Return the `QUANTILES` of the recent samples, or NaN if there are none."""
         values = sorted(value for at, value in self._samples if now - at <= INTERVAL)
-        return {
-            quantile: values[math.ceil(quantile * len(values)) - 1] if values else math.nan
-            for quantile in QUANTILES
-        }
+        return {quantile: nearest_rank(values, quantile) for quantile in QUANTILES}
 
 
 class Metrics:

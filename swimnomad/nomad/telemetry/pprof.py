@@ -10,7 +10,7 @@ import gzip
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Kind = tuple[str, str]
 """A sample type and its unit, such as `("cpu", "nanoseconds")`."""

@@ -11,8 +11,8 @@ from pathlib import Path
 import yaml
 
 from swimnomad.base import hcl
-from swimnomad.base.names import Value
 from swimnomad.base.texts import read_text
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import MERGE_TAG, TEXT_BYTES_MAX, compose_all, is_empty
 from swimnomad.errors import ConfigError
 

@@ -6,10 +6,10 @@ from collections.abc import Container, Iterator, Sequence
 from pathlib import Path
 
 from swimnomad.base.durations import parse_duration
-from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.agent_settings import DSKIT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES, RANGES
 from swimnomad.products.catalog import PRODUCTS

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import NamedTuple, Protocol
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.products.joining import Places
 from swimnomad.products.state.views import NodeView
 

@@ -6,7 +6,7 @@ from the nodes, and is untrusted.
 
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Status = Literal["alive", "leaving", "left", "failed"]
 Contact = Literal["answered", "hung", "silent", "skipped"]

@@ -7,7 +7,7 @@ still consider itself leader after the next one is elected.
 
 from msgspec import UNSET, UnsetType
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.servers import TEXT_BYTES_MAX, ServerAddress, ServerId
 

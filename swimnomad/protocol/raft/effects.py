@@ -10,8 +10,8 @@ Effects before a `Persist*` need not wait, so a leader replicates entries in par
 write (Ongaro 2014, §10.2.1).
 """
 
-from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark, Reply, Request

@@ -7,8 +7,9 @@ Deadlines are absolute, in seconds of the node's clock.
 
 import enum
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
 from swimnomad.base.timers import TimerFired
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.messages import Founders, Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId

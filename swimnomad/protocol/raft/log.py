@@ -7,7 +7,7 @@ effect for each, in the same order.
 import enum
 from collections.abc import Sequence
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.servers import Configuration
 
 INDEX_MAX = 2**62

@@ -10,7 +10,7 @@ Source: hashicorp/raft v1.1.3, commands.go.
 
 from msgspec import UNSET, UnsetType
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 

@@ -8,7 +8,8 @@ import enum
 from collections.abc import Iterable
 from functools import lru_cache
 
-from swimnomad.base.names import PORT_MAX, Address, Value
+from swimnomad.base.names import PORT_MAX, Address
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 ServerId = str

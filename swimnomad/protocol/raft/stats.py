@@ -2,7 +2,7 @@
 
 import enum
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.messages import LogId
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.configurations import Configurations
 from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, Snapshot

@@ -1,6 +1,6 @@
 """Timer keys of the Raft core. Setting a timer replaces any timer with an equal key."""
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft.servers import ServerAddress
 
 

@@ -25,7 +25,7 @@ That peer drops the former address by itself, within the sum of:
 
 import math
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval

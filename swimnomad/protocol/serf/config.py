@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.filter import why_name_is_invalid
 from swimnomad.protocol.serf.tags import meta_of_tags

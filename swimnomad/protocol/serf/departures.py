@@ -13,7 +13,8 @@ Source: serf v0.9.5, serf/serf.go, Leave, forceLeave and Shutdown.
 
 import enum
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import ForceLeaveFinished, Lifecycle
 from swimnomad.protocol.serf.inputs import ForceLeave

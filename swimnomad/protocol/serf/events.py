@@ -5,7 +5,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
+from swimnomad.base.values import Value
 from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget

@@ -2,8 +2,9 @@
 
 import enum
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
 from swimnomad.base.timers import TimerFired
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim import inputs as swim
 
 # Re-exported for packages that build a `SendQuery` but may not import `wire`.

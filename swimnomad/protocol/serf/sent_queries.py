@@ -8,7 +8,8 @@ import random
 from collections.abc import Callable, Container
 from functools import partial
 
-from swimnomad.base.names import Operation, Value
+from swimnomad.base.names import Operation
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import MessageDropped, QueryFinished, QueryReplied, QuerySent
 from swimnomad.protocol.serf.inputs import SendQuery

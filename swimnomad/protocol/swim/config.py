@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.addresses import AllowedNetworks
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX

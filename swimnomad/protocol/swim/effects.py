@@ -6,8 +6,9 @@ knowledge of the protocol to execute them.
 
 from typing import Any, Protocol
 
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.inputs import Timer
 
 

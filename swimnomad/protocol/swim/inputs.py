@@ -5,8 +5,9 @@ Inputs are plain values, so a journal of `(now, input)` pairs can replay a node.
 
 from typing import final
 
-from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.base.names import Address, Operation, Stream
 from swimnomad.base.timers import TimerFired
+from swimnomad.base.values import Value
 
 
 class Timer(Value, frozen=True, gc=False):

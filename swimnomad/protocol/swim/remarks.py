@@ -7,7 +7,8 @@ event type would make journals from earlier versions replay differently.
 from collections.abc import Callable
 from typing import Literal
 
-from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.base.names import Address, Operation, Stream
+from swimnomad.base.values import Value
 from swimnomad.protocol.swim.inputs import JoinTarget
 
 

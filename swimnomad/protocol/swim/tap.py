@@ -1,7 +1,8 @@
 """Picks the packets out of a node's inputs and effects, and decodes them with its keys."""
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.swim.effects import CloseStream, OpenStream, SendDatagram, WriteStream
 from swimnomad.protocol.swim.inputs import (

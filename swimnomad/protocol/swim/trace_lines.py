@@ -3,7 +3,7 @@
 import json
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.wire.describe import Description
 
 NAMES_SHOWN_MAX = 3

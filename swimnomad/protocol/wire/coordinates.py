@@ -5,7 +5,7 @@ Source: serf v0.9.5, serf/ping_delegate.go, AckPayload, NotifyPingComplete.
 
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire.dialect import FLOAT, Field, Schema, list_of
 

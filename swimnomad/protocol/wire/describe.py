@@ -8,7 +8,8 @@ from typing import assert_never
 
 import msgspec
 
-from swimnomad.base.names import Value, address_at
+from swimnomad.base.names import address_at
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire import serf_bodies as serf
 from swimnomad.protocol.wire.codec import decode_untrusted

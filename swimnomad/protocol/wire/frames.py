@@ -17,7 +17,8 @@ from collections.abc import Callable, Generator
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from swimnomad.base.names import MEMBERS_CACHED, Value
+from swimnomad.base.names import MEMBERS_CACHED
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire import encryption
 from swimnomad.protocol.wire.cache import BYTES_MAX, COUNT_MAX, Cache

@@ -9,7 +9,7 @@ Source: memberlist v0.5.1, net.go, the message types.
 
 import enum
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class MessageType(enum.IntEnum):

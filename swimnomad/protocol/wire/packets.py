@@ -11,7 +11,7 @@ Source: memberlist v0.5.1, net.go, ingestPacket, handleCommand, rawSendMsgPacket
 from collections.abc import Callable
 from typing import Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire import encryption
 from swimnomad.protocol.wire.cache import Cache

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class SerfType(enum.IntEnum):

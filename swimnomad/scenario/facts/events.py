@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.spec.units import show_seconds

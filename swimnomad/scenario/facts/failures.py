@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunEvent, SuspicionResolved, ViewChanged
 from swimnomad.scenario.facts.faults import Accusation, Blame, FaultLog
 from swimnomad.scenario.facts.lists import MemberLists

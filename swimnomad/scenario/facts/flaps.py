@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.failures import LiveNodeFailed
 from swimnomad.scenario.facts.faults import Blame, FaultLog
 from swimnomad.scenario.facts.lists import MemberLists

@@ -9,7 +9,7 @@ from collections.abc import Iterator, MutableMapping
 from dataclasses import dataclass
 from typing import Any
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 @dataclass(slots=True)

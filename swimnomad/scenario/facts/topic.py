@@ -7,7 +7,7 @@ That is passed to the other topics like an event, and then to the running checks
 from collections.abc import Callable
 from typing import Any, Literal, NamedTuple, NewType
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 FeatureAspect = NewType("FeatureAspect", str)
 Aspect = (

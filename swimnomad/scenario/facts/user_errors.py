@@ -1,6 +1,6 @@
 """The exceptions in the user's code that fail a run."""
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.topic import on
 

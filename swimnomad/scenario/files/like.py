@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import yaml
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import compose
 from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
 from swimnomad.errors import UsageError

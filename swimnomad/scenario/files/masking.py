@@ -6,8 +6,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from swimnomad.base.harmless_variables import is_harmless_for_program
-from swimnomad.base.names import REDACTED
 from swimnomad.base.redaction import KnownSecrets, redact, redact_arguments
+from swimnomad.base.values import REDACTED
 from swimnomad.products.launch import NodeRequest
 from swimnomad.products.program import ENVIRONMENT, Program
 from swimnomad.protocol.gossip_keys import encode_key

@@ -6,9 +6,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from swimnomad.base.inputs import note_input
-from swimnomad.base.names import REDACTED
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
+from swimnomad.base.values import REDACTED
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import BUILT_IN

@@ -22,10 +22,11 @@ from typing import Annotated, Any, Final, Literal, NoReturn
 import msgspec
 import yaml
 
-from swimnomad.base.faults import QUANTILES_MAX, Bandwidth, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth
+from swimnomad.base.latency import QUANTILES_MAX, Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
 from swimnomad.errors import KeyringError, OutOfRange, UsageError
 from swimnomad.products.product import Product

@@ -13,8 +13,9 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from swimnomad.base.faults import Bandwidth, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.products.catalog import BUILT_IN, BY_NAME, PRODUCTS
 from swimnomad.products.program import Program
 from swimnomad.scenario.expect import CHECKS, conditions

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from swimnomad.base.faults import DELAY_MAX, TRACE_LENGTH_MAX, Latency
+from swimnomad.base.latency import DELAY_MAX, TRACE_LENGTH_MAX, Latency
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import read_text
 from swimnomad.errors import UsageError

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.protocol.serf.config import UPDATES_MAX

@@ -13,8 +13,9 @@ from typing import Annotated, Any
 import msgspec
 import yaml
 
-from swimnomad.base.faults import Bandwidth, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES
 from swimnomad.scenario.spec.cluster import ScenarioCluster

@@ -5,7 +5,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.facts.events import OnProgress

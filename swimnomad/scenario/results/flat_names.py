@@ -3,7 +3,7 @@
 `flat_names.pyi` has their types. `make generate` writes it.
 """
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.measures import all_figures
 
 

@@ -5,7 +5,7 @@ from enum import Enum
 from functools import cache
 from typing import NamedTuple, Self
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.features import declared
 
 

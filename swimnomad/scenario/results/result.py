@@ -2,17 +2,16 @@
 
 import builtins
 import math
-from bisect import bisect_left
 from collections.abc import Iterable, Mapping
 from functools import cache
-from itertools import accumulate
 from typing import Annotated, Any, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.quantiles import counted_quantiles
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.facts.events import CheckResult, Outcome, Unobserved
@@ -428,15 +427,10 @@ def declared_figures() -> Mapping[str, Figure]:
 
 def detection_of(counts: Mapping[float, int]) -> Detection:
     """Return the count and percentiles of detection times, given how often each occurred."""
-    ordered = sorted(counts)
-    if not ordered:
+    if not counts:
         return Detection(0, None, None, None, None)
-    totals = list(accumulate(map(counts.__getitem__, ordered)))
-
-    def rank(share: float) -> float:
-        return round(ordered[bisect_left(totals, math.ceil(share * totals[-1]))], 6)
-
-    return Detection(totals[-1], rank(0.5), rank(0.9), rank(0.99), rank(1.0))
+    times = counted_quantiles(counts, 0.5, 0.9, 0.99, 1.0)
+    return Detection(sum(counts.values()), *(round(time, 6) for time in times))
 
 
 def spread_of(times: Iterable[float], nodes: int, start: float | None = None) -> Spread | None:

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.steps.base.check_context import Scene

@@ -5,7 +5,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import encodable
+from swimnomad.base.unicode import encodable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.figures import figures_of

@@ -7,8 +7,8 @@ table has the other facts, so that they can be read without importing NumPy or t
 from collections.abc import Mapping
 from pkgutil import resolve_name
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.features import classes_in, feature_of
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX

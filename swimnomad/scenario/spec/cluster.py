@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, Self
 import msgspec
 from msgspec.structs import FieldInfo
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.quantities import Duration, ProductName, Targets

@@ -4,8 +4,9 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.faults import Bandwidth, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.quantities import Duration, Period, Share, Targets
 
 

@@ -6,7 +6,7 @@ from functools import cache
 import msgspec
 from msgspec.structs import FieldInfo
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 
 class Problem(Value, frozen=True):

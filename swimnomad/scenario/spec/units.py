@@ -3,7 +3,7 @@
 import re
 from decimal import Decimal
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 
 _UNIT_NAMES = {

@@ -9,9 +9,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import cycle, islice
 from typing import Literal
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.faults import Bandwidth, Burst
+from swimnomad.base.latency import Latency
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.network import LinkFields, LinkSpec, NetworkSpec, StallSpec
 from swimnomad.scenario.spec.problem import Problem, Problems

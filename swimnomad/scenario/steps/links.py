@@ -8,7 +8,8 @@ from typing import ClassVar, Literal
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
+from swimnomad.base.faults import LinkFault, Transport, carriers_part
+from swimnomad.base.latency import Latency
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
 from swimnomad.scenario.facts.detection import PartitionStarted

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.spec.capabilities import refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems

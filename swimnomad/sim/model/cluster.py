@@ -12,7 +12,7 @@ from functools import partial
 
 import numpy as np
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.sim.model.arrays import Ints, Mask, Records

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.sim.model.arrays import Ints, Mask
 from swimnomad.sim.model.loops import layout
 from swimnomad.sim.model.tables import Tables

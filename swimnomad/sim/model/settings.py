@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
 from swimnomad.protocol.swim.broadcasts import retransmit_limit

@@ -30,7 +30,7 @@ from statistics import median
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario

@@ -11,9 +11,9 @@ from tempfile import TemporaryDirectory
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.output_kinds import SIMULATED_JOURNAL, SIMULATED_RECORD, OutputKind
 from swimnomad.base.outputs import write_output
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions

@@ -29,8 +29,8 @@ from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
 from statistics import fmean
 
-from swimnomad.base.names import Value
 from swimnomad.base.quantiles import nearest_rank
+from swimnomad.base.values import Value
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054

@@ -14,9 +14,10 @@ from typing import Final, NamedTuple
 import dpkt
 from dpkt import pcap, pcapng
 
-from swimnomad.base.names import Value, host_of_ip
+from swimnomad.base.names import host_of_ip
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import is_truncated
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 APPLICATION: Final = "swimnomad"

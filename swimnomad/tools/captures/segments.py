@@ -26,8 +26,9 @@ from dpkt.ip import (
 from dpkt.tcp import TH_ACK
 from msgspec.structs import replace
 
-from swimnomad.base.names import Address, Value, address_at
+from swimnomad.base.names import Address, address_at
 from swimnomad.base.prose import plural
+from swimnomad.base.values import Value
 from swimnomad.tools.captures.files import Frame
 from swimnomad.tools.captures.recent import Recent
 

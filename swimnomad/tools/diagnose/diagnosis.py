@@ -8,8 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.api_addresses import is_api_address
-from swimnomad.base.names import Value
 from swimnomad.base.texts import decode_text
+from swimnomad.base.values import Value
 from swimnomad.clusters.history import PastFault
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.clusters.state.saved import (

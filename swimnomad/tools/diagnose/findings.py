@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.tools.diagnose.model import LogEvent, Pool
 
 EVIDENCE_MAX = 8

@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import natural_order
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.logs.messages import MessageKind

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import abbreviated, listed
+from swimnomad.base.values import Value
 from swimnomad.products.logs.lines import parse_line
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs

@@ -15,7 +15,7 @@ from typing import Any
 
 lazy from distributed import get_worker
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.base.version import __version__
 from swimnomad.scenario.files.capacity import limit_memory
 from swimnomad.tools.engines.engine import JobFailure

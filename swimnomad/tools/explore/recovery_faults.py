@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.features.servers import steps as servers
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster
 from swimnomad.scenario.spec.quantities import Targets

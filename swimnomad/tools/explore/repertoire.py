@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.features.apps.checks import FinishedCheck, with_test_check
 from swimnomad.scenario.spec.cluster import ScenarioCluster

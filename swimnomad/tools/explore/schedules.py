@@ -15,7 +15,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.features.servers import steps as servers
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck

@@ -19,7 +19,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.running.repeatability import SENT_TCP, SENT_UDP
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.scenario import Scenario

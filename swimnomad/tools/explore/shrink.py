@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.features.apps.keys import AppKeys
 from swimnomad.scenario.files.validate import problems

@@ -6,7 +6,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.features.apps.checks import FinishedCheck
 from swimnomad.features.apps.facts import Applications

@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from itertools import combinations_with_replacement
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import plural
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.faults import Links
 
 NAMES_MAX = 2

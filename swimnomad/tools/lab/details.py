@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.sim.backend import SimBackend

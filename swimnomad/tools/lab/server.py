@@ -13,8 +13,8 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from swimnomad.base import web as drawing
-from swimnomad.base.names import encodable
 from swimnomad.base.texts import printable
+from swimnomad.base.unicode import encodable
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.live.http.bodies import read_body
 from swimnomad.tools.lab.guard import Forbidden, Guard

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import PRODUCTS

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 import trio
 
-from swimnomad.base.names import encodable
+from swimnomad.base.unicode import encodable
 from swimnomad.tools.lab.session import Json, LabSession
 from swimnomad.tools.report.record import encode_lines
 

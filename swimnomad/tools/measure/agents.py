@@ -10,8 +10,8 @@ from itertools import combinations
 from typing import Any, Protocol
 from urllib.parse import quote
 
-from swimnomad.base.faults import DELAY_MAX, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import DELAY_MAX, Latency
+from swimnomad.base.values import Value
 from swimnomad.clusters.observing.http_sources import AgentSource, nomad_members
 from swimnomad.clusters.observing.serf_source import SerfSource
 from swimnomad.clusters.observing.source import Unavailable

@@ -3,7 +3,7 @@
 import httpx
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.clusters.observing.agent_tokens import AgentTokens, authorize
 from swimnomad.clusters.observing.http_sources import not_an_agent
 from swimnomad.clusters.observing.source import Unavailable

@@ -12,8 +12,9 @@ from statistics import fmean
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import DELAY_MAX
+from swimnomad.base.latency import DELAY_MAX
 from swimnomad.base.prose import abbreviated, plural
+from swimnomad.base.quantiles import counted_quantiles
 from swimnomad.scenario.spec.network import NetworkSpec, Observed, Stalled, StallSpec
 from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, show_short
 from swimnomad.tools.measure.measurement import (
@@ -22,7 +23,6 @@ from swimnomad.tools.measure.measurement import (
     loss_bound,
     loss_note,
     one_way,
-    quantile,
     rounded,
 )
 from swimnomad.tools.measure.runs import STALL_MIN, PingRun
@@ -119,7 +119,7 @@ def _follow(runs: Sequence[PingRun], default_interval: float) -> _Path:
     for run in runs:
         every_trip.update(run.trips)
         every_trip.update(run.slow.values())
-    usual = quantile(every_trip, 0.5)
+    (usual,) = counted_quantiles(every_trip, 0.5)
     for run in runs:
         interval = run.interval or default_interval
         timeout = run.timeout or interval

@@ -1,15 +1,14 @@
 """Partial network descriptions from individual sources, and how to merge them."""
 
 import math
-from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence
-from itertools import accumulate
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.quantiles import counted_quantiles
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.network import NetworkSpec, Observed
 from swimnomad.scenario.spec.units import write_share
 
@@ -48,17 +47,10 @@ def combine(measurements: Sequence[Measurement]) -> Measurement:
     )
 
 
-def quantile(samples: Counter[float], fraction: float) -> float:
-    """Return the sample at a quantile, given how often each value occurred."""
-    values = sorted(samples)
-    ranks = list(accumulate(samples[value] for value in values))
-    return values[bisect_right(ranks, round(fraction * (ranks[-1] - 1)))]
-
-
 def distribution(samples: Counter[float]) -> Latency:
     """Summarize one or more samples, in seconds, as a latency distribution."""
     known = [share for share, least in SHARES if samples.total() >= least]
-    values = [rounded(quantile(samples, share)) for share in known]
+    values = list(map(rounded, counted_quantiles(samples, *known)))
     if values[0] == values[-1]:
         return Latency("constant", values[0])
     return Latency("quantiles", values=tuple(values), shares=tuple(known))

@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from swimnomad.base.faults import DELAY_MAX, Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import DELAY_MAX, Latency
 from swimnomad.base.prose import plural
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.network import NetworkSpec, Observed
 from swimnomad.scenario.spec.units import write_share

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Iterable
 from itertools import islice
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.tools.measure.runs import SEQUENCES, PingRun
 from swimnomad.tools.measure.stamps import StampReader

@@ -12,8 +12,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.prose import abbreviated, natural_order, plural, times
+from swimnomad.base.values import Value
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.tools.diagnose.checks import check_nodes
 from swimnomad.tools.diagnose.descriptions import period

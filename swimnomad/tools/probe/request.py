@@ -9,9 +9,10 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
 from swimnomad.products.catalog import product_named

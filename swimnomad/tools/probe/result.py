@@ -9,8 +9,8 @@ from typing import Literal
 import msgspec
 import trio
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import natural_order
+from swimnomad.base.values import Value
 from swimnomad.live.embed.options import checked_strings
 from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.scenario.spec.python_values import Duration, seconds_of

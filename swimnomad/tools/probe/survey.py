@@ -6,8 +6,9 @@ from typing import Final, Literal
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.products.product import Product
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.protocol.wire.tags import decode_tags

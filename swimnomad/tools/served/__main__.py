@@ -14,7 +14,8 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import OUTSIDE, Address, encodable
+from swimnomad.base.names import OUTSIDE, Address
+from swimnomad.base.unicode import encodable
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.cluster.control import (
     TOKEN_HEADER,

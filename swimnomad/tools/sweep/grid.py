@@ -15,9 +15,9 @@ from pathlib import Path
 import yaml
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.redaction import KnownSecrets, redact_variable
 from swimnomad.base.suggestions import choices
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import BY_NAME

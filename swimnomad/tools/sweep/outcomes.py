@@ -10,9 +10,9 @@ import msgspec
 lazy import numpy as np
 lazy from numpy.typing import NDArray
 
-from swimnomad.base.names import Value
 from swimnomad.base.quantiles import nearest_rank
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.results.measures import Quantity

@@ -7,10 +7,10 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from swimnomad.base.names import Value
 from swimnomad.base.output_kinds import RUN_PAGE, SCENARIO
 from swimnomad.base.outputs import write_output
 from swimnomad.base.seals import is_output
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.launching.building import RunOptions

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import listed, plural
+from swimnomad.base.values import Value
 from swimnomad.products.product import Profile
 from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.files.writing import written_value

@@ -17,9 +17,8 @@ import random
 from collections.abc import Iterator
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.network import StallSpec
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.targets import Targets
 
 NEGLIGIBLE = 0.05
@@ -65,9 +64,9 @@ class FalsePositiveCause(Value, frozen=True):
 def stall_causes(targets: Targets) -> Iterator[FalsePositiveCause]:
     """Yield the stalls of the network, by range of duration."""
     for spec in targets.network.stalls:
-        longest = quantile(spec.lasting, 1.0)
+        longest = spec.lasting.quantile(1.0)
         for low, high in _ranges(1 / spec.every, targets):
-            is_last = quantile(spec.lasting, low) >= SIMILAR * longest
+            is_last = spec.lasting.quantile(low) >= SIMILAR * longest
             top = 1.0 if is_last else high
             yield FalsePositiveCause("stall", (top - low) / spec.every, spec, (low, top))
             if is_last:

@@ -12,7 +12,7 @@ from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.suspicion import remaining_suspicion
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import LinkFields
-from swimnomad.tools.tune.distributions import late_probability, quantile, slowest_latency
+from swimnomad.tools.tune.distributions import late_probability, slowest_latency
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 
@@ -45,7 +45,7 @@ class ClosedForms:
         self._state_ratio = 1.0 if has_tags else UNTAGGED_STATE_RATIO
         self._fixed = targets.values
         self._latency = slowest_latency(targets.network)
-        self._hop = quantile(self._latency, 0.9)
+        self._hop = self._latency.quantile(0.9)
         self._udp_loss = max(_losses(targets, "udp"))
         self._tcp_loss = max(_losses(targets, "tcp"))
         self._transits = 1
@@ -56,7 +56,7 @@ class ClosedForms:
 
     def round_trip(self) -> float:
         """Return the p99 round-trip time of the slowest link, in seconds."""
-        return 2 * self._transits * quantile(self._latency, 0.99)
+        return 2 * self._transits * self._latency.quantile(0.99)
 
     def spread(self, timings: Timings) -> float:
         """Return the seconds that gossip needs to reach all members."""

@@ -20,7 +20,7 @@ out, because then only luck prevented the event.
 import math
 from collections.abc import Sequence
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.tools.batch.statistics import gamma_quantile, upper_bound
 
 TAIL_MIN, TAIL_MAX = 3, 40

@@ -8,8 +8,8 @@ import msgspec
 import yaml
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
+from swimnomad.base.values import Value
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.products.product import Product
 from swimnomad.products.syntax import hcl_lines

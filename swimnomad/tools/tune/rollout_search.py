@@ -17,7 +17,7 @@ from typing import Literal, get_args
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result

@@ -23,7 +23,6 @@ from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.tune.advice import Advice
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.trials import STORM_MEMBERS_MAX, Trials
@@ -174,5 +173,5 @@ def _duration(given: Scenario, detection: float) -> float:
 def _stall(spec: StallSpec, fraction: float) -> StallStep:
     """Return a stall step whose duration is this quantile."""
     target = "*" if spec.of == "all" else "random"
-    length = round(quantile(spec.lasting, fraction), 3)
+    length = round(spec.lasting.quantile(fraction), 3)
     return StallStep(lasting=length, target=(target,), packets=spec.packets)

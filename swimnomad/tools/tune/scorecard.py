@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.probability import Episode, Probability, estimate_probability

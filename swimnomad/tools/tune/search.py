@@ -15,7 +15,7 @@ from typing import Literal, Self
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.engines import Engine
@@ -27,7 +27,6 @@ from swimnomad.tools.tune.causes import (
     double_stall_causes,
     stall_causes,
 )
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
 from swimnomad.tools.tune.scorecard import (
     CHECKS,
@@ -466,7 +465,7 @@ class SettingsSearch:
                 for number, result in enumerate(results):
                     if result.failure_events:
                         fraction = cause.sample(self._seed(series, number))
-                        yield quantile(cause.stall.lasting, fraction)
+                        yield cause.stall.lasting.quantile(fraction)
 
     def _seed(self, series: int, number: int) -> int:
         return self._first_seed + series * SERIES_APART + number

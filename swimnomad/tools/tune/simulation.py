@@ -10,8 +10,8 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.faults import Line
-from swimnomad.base.names import Value
+from swimnomad.base.fault_table import Line
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.features.servers.leadership import Leadership, LeadershipClaimed
 from swimnomad.protocol.cluster_events import SuspicionResolved

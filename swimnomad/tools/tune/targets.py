@@ -12,10 +12,10 @@ from typing import Any, Final
 import msgspec
 import yaml
 
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import read_file
+from swimnomad.base.values import Value
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import product_named
@@ -34,7 +34,6 @@ from swimnomad.scenario.spec.quantities import LARGE, Nodes, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.timings import TUNED, Timings
 
 MEMBERS_MIN, MEMBERS_MAX = 3, 100_000
@@ -434,7 +433,7 @@ def _configured(path: Path, product: Product | None, profile: Profile | None) ->
 def base_for(network: NetworkSpec) -> Profile:
     """Choose the base profile from the highest median latency in the network."""
     latencies = [network.latency, *(link.latency for link in network.links)]
-    median = max((quantile(one, 0.5) for one in latencies if one), default=0.0)
+    median = max((one.quantile(0.5) for one in latencies if one), default=0.0)
     return "wan" if median >= WAN_LATENCY else "lan"
 
 

@@ -4,7 +4,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Self
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.products.agent_settings import AgentDefaults
 from swimnomad.products.product import Profile
 from swimnomad.protocol.swim.pushpull import push_pull_interval

@@ -33,7 +33,6 @@ from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep
 from swimnomad.sim.tcp_packets import tcp_settings
 from swimnomad.tools.tune.causes import FalsePositiveCause
-from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.simulation import Trial
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
@@ -84,7 +83,7 @@ def longest_outage(targets: Targets, kind: OutageKind) -> PauseStep | StallStep 
     steps = [one.args for one in all_steps(targets.scenario.steps)] if targets.scenario else []
     for spec in targets.network.stalls:
         target = ("*" if spec.of == "all" else "random",)
-        length = round(quantile(spec.lasting, 0.99), 1)
+        length = round(spec.lasting.quantile(0.99), 1)
         steps.append(StallStep(lasting=length, target=target, packets=spec.packets))
     step_type = PauseStep if kind == "pause" else StallStep
     wanted = (one for one in steps if isinstance(one, step_type) and one.length)
@@ -183,7 +182,7 @@ class Trials:
         members, on = self._size(is_storm=self._needs_sim(cause))
         scenario = self._scenario(members, on)
         if cause.stall is not None:
-            length = quantile(cause.stall.lasting, cause.sample(seed))
+            length = cause.stall.lasting.quantile(cause.sample(seed))
             steps = [TimedStep(_stall(cause.stall, length, scenario))]
             if cause.kind == "double stall":
                 steps.append(_second_stall(cause.gap_max, scenario, seed))
@@ -328,7 +327,7 @@ def _second_stall(gap_max: float, scenario: Scenario, seed: int) -> TimedStep:
     rng = random.Random(f"{seed}/second")
     specs = [spec for spec in scenario.network.stalls if spec.of == "all"]
     (spec,) = rng.choices(specs, [1 / spec.every for spec in specs])
-    step = _stall(spec, quantile(spec.lasting, rng.random()), scenario)
+    step = _stall(spec, spec.lasting.quantile(rng.random()), scenario)
     return TimedStep(step, after=rng.uniform(0.0, gap_max))
 
 

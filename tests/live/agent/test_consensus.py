@@ -9,7 +9,8 @@ import pytest
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.raft_wiring import LiveConsensus
 from swimnomad.live.rpc.dialling import dial_tcp

@@ -2,7 +2,8 @@
 
 import random
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.live.agent.agent import publish_leaders, publish_suspicions
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.gossip.gossip_view import describe_event

@@ -4,7 +4,7 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.nomad.interfaces.raft_api import LeadershipReady, NotWritten
 from swimnomad.nomad.server_core.operations import Then

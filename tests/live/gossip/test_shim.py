@@ -9,7 +9,8 @@ import pytest
 import trio
 import trio.testing
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.live.gossip.endpoint import GossipEndpoint
 from swimnomad.live.gossip.shim import FaultShim

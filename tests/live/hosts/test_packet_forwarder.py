@@ -7,7 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault, carriers_part
+from swimnomad.base.faults import Bandwidth, Burst, LinkFault, carriers_part
+from swimnomad.base.latency import Latency
 from swimnomad.live.hosts import packet_forwarder
 from swimnomad.live.hosts.filter import first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import (

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.live.gossip.counters import (
     AcceptFailed,
     DatagramDropped,

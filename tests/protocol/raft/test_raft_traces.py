@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.names import Value
 from swimnomad.base.timers import CancelTimer, SetTimer
+from swimnomad.base.values import Value
 from swimnomad.protocol.raft import timers
 from swimnomad.protocol.raft.effects import Answer, Apply, Effect, Emit, PersistEntries, Send
 from swimnomad.protocol.raft.inputs import (

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.fault_json import fault_from_json, fault_to_json
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.network_file import network_tree, read_network

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.expect.views import StatusCheck

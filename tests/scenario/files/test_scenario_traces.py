@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.base.fault_json import fault_to_json
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files import traces

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect.failures import FalsePositivesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck, StatusCheck

@@ -5,7 +5,7 @@ import random
 import numpy as np
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.sim.model import tables
 from swimnomad.sim.model.crash import crash_one

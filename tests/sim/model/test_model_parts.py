@@ -6,7 +6,7 @@ from itertools import cycle
 import numpy as np
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, judge
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect

@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError

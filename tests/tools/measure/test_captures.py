@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.tools.measure.capture import COMMAND, study_capture, study_listing
 from tests.tools.captures.frames import (

@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.clusters.observing.agent_tokens import AgentTokens
 from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.network import Observed, StallSpec
 from swimnomad.tools.measure.losses import study_pings

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.tools.tune.limits import check_possible
 from swimnomad.tools.tune.targets import MONTH, read_targets

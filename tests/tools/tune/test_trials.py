@@ -5,7 +5,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.causes import (
@@ -14,7 +14,7 @@ from swimnomad.tools.tune.causes import (
     double_stall_causes,
     stall_causes,
 )
-from swimnomad.tools.tune.distributions import fraction_above, quantile
+from swimnomad.tools.tune.distributions import fraction_above
 from swimnomad.tools.tune.estimates import ClosedForms
 from swimnomad.tools.tune.simulation import run_trial
 from swimnomad.tools.tune.targets import MONTH, read_targets
@@ -132,7 +132,7 @@ def test_traffic_and_detection_estimates_match_the_simulator() -> None:
     ids=lambda latency: latency.kind,
 )
 def test_quantiles_match_simulator_samples(latency: Latency) -> None:
-    rng, limit = random.Random(1), quantile(latency, 0.9)
+    rng, limit = random.Random(1), latency.quantile(0.9)
     above = sum(latency.sample(rng) > limit for _ in range(4000)) / 4000
     assert above == pytest.approx(0.1, abs=0.02)
     assert fraction_above(latency, limit) == pytest.approx(0.1, abs=0.011)

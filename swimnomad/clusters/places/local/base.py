@@ -8,8 +8,8 @@ from pathlib import Path
 
 import trio
 
-from swimnomad.base.names import Value
 from swimnomad.base.node_names import numbered_names, unused_names
+from swimnomad.base.values import Value
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.places.place import GrowingPlace, running

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.turns import Fail, NodeProcess, Turn
 from swimnomad.products.launch import Placeholders
 from swimnomad.products.program import SEEDS_MAX, Program, node_values

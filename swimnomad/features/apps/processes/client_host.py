@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.processes.application import RecordedProcess
 from swimnomad.features.apps.processes.turns import Cluster, TurnScheduler
 from swimnomad.features.apps.sim.client import CLIENT_IP, CLIENT_NAME

@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.redaction import redact
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.features.apps.facts import (
     AppErrorLogged,

@@ -5,7 +5,8 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Protocol
 
-from swimnomad.base.names import Stream, Value
+from swimnomad.base.names import Stream
+from swimnomad.base.values import Value
 from swimnomad.features.apps.processes.application import Application, RecordedProcess
 from swimnomad.features.apps.sim.net.messages import ConnectionArrived, PacketArrived, SocketInput
 from swimnomad.features.apps.sim.net.ports import Interface

@@ -17,7 +17,7 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.scheduler import Scheduler
 from swimnomad.features.apps.sim.tracebacks import ErrorText, describe
 from swimnomad.features.apps.sim.turns import (

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.features.apps.sim import scheduler as scheduling
 from swimnomad.features.apps.sim.clock import Clocks

@@ -6,9 +6,9 @@ import sys
 import traceback
 from types import FrameType, TracebackType
 
-from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 
 _LIBRARIES = re.compile(
     r"(swimnomad\.(sim|features|scenario|tools|live\.embed)"  # The rest may be the program itself.

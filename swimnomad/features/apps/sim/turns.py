@@ -5,7 +5,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from swimnomad.base.names import Stream, Value
+from swimnomad.base.names import Stream
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.net.messages import SocketInput
 from swimnomad.features.apps.sim.tracebacks import ErrorText
 from swimnomad.protocol.swim.effects import Event

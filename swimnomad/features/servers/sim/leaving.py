@@ -4,7 +4,8 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
+from swimnomad.base.values import Value
 from swimnomad.features.servers.sim.server import SimServer
 from swimnomad.features.servers.sim.waits import SimConsensus, Wait, Wake
 from swimnomad.nomad.process.leaving import LeaveStep, leave

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.features.servers.sim.disk import Disk
 from swimnomad.features.servers.sim.heartbeats import HeartbeatRequests, NodeRequest

@@ -5,7 +5,8 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.server_core.identity import UUID_PROTOCOL

@@ -13,8 +13,9 @@ from collections.abc import Callable, Hashable
 from functools import partial
 from typing import Any, ClassVar, Final
 
-from swimnomad.base.faults import FaultTable
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.names import Address, Stream
+from swimnomad.base.values import Value
 from swimnomad.features.servers.sim.process_loop import ProcessLoop
 from swimnomad.nomad.api import operations as api
 from swimnomad.nomad.server_core.identity import ANY_SERVER, Recipient

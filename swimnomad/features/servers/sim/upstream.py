@@ -23,7 +23,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.features.servers.sim.disk import NO_SPACE
 from swimnomad.features.servers.sim.server import SimServer

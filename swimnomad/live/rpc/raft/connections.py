@@ -21,7 +21,7 @@ from typing import Final
 
 import trio
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage
 from swimnomad.live.rpc.dialling import DialFailed
 from swimnomad.live.rpc.raft.codec import encode_request

@@ -8,7 +8,7 @@ Source: hashicorp/raft v1.1.3, log.go, configuration.go, api.go.
 
 from typing import Annotated, Final
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage
 from swimnomad.nomad.api.fields import ApiRecord, As, Named, codec_of
 from swimnomad.protocol.raft.log import EntryKind, LogEntry

@@ -30,7 +30,7 @@ Source: hashicorp/yamux v0.1.2, spec.md.
 import math
 from enum import Enum
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.live.rpc.failures import SessionClosed, StreamClosed, StreamsExhausted
 from swimnomad.live.rpc.yamux.frames import (
     ACK,

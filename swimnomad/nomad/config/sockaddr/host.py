@@ -2,7 +2,7 @@
 
 import ipaddress
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 
 Ip = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 """An IP address with its prefix length."""

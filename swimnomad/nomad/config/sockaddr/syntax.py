@@ -4,7 +4,7 @@ A pipeline is a chain of commands, each passing its result as the last argument 
 a node's offset in the template, for error messages.
 """
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 

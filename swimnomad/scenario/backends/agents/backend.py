@@ -11,7 +11,8 @@ import httpx
 import msgspec
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.observer import total_sent

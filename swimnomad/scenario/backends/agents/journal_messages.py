@@ -13,7 +13,8 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.journal.flights import CLOCK_ERROR, PATIENCE, Flight, Flights
 from swimnomad.journal.lines import read_fields

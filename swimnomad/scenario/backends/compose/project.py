@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import ScenarioCluster

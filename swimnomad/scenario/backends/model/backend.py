@@ -8,7 +8,7 @@ from itertools import starmap
 import numpy as np
 
 from swimnomad.base.cpu_quotas import quota_of
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.config import SerfConfig

@@ -4,7 +4,7 @@ from collections.abc import Container, Mapping, Sequence
 
 import msgspec
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.latency import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import DSKIT_TYPES, RAFT_TYPES
 from swimnomad.protocol.gossip_settings import gossip_settings

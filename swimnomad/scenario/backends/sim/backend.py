@@ -8,7 +8,8 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import host_of_ip
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.serf.inputs import (

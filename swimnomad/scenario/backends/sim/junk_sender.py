@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.names import Address
 from swimnomad.scenario.backends.shared.junk import announcement, junk
 from swimnomad.sim.world import World

@@ -10,7 +10,8 @@ An application's messages are in the same log; `socket_messages.py` selects thos
 import math
 from collections.abc import Iterator, Mapping, Sequence
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunObserver
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.packets import (

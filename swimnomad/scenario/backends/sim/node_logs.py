@@ -10,8 +10,9 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta
 
-from swimnomad.base.names import Address, Stream, Value, host_of_ip
+from swimnomad.base.names import Address, Stream, host_of_ip
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim import events as swim

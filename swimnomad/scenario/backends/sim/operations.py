@@ -3,7 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value
+from swimnomad.base.names import OPERATION_TIMEOUT, Operation
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.swim.effects import Event

@@ -10,9 +10,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
 from swimnomad.base.redaction import redact_bytes
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.scenario.facts.events import AppMessage, AppMessagesCaptured
 from swimnomad.scenario.facts.faults import FaultLog

@@ -17,7 +17,8 @@ from functools import partial
 from msgspec.structs import replace
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
+from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST
+from swimnomad.base.values import Value
 from swimnomad.errors import OperationError
 from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.facts.events import NetworkLossSet

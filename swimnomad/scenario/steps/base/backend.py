@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import Any, Protocol, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster

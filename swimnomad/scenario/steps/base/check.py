@@ -6,7 +6,7 @@ from typing import ClassVar, Literal, Self
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.events import Unobserved
 from swimnomad.scenario.facts.facts import Facts

@@ -5,8 +5,8 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.facts import Facts

@@ -12,8 +12,8 @@ from typing import Literal
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Direction, LinkFault, carriers_part, partition_faults
-from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.network import LinkFields, NetworkSpec, Stalled
 from swimnomad.scenario.spec.targets import Names, Places
 from swimnomad.scenario.spec.units import write_share

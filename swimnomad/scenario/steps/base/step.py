@@ -6,8 +6,8 @@ Steps select nodes with targets, which `spec/targets.py` describes.
 from collections.abc import Iterable, Iterator, Sequence
 from typing import ClassVar, NamedTuple
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
+from swimnomad.base.values import Value
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.spec.units import show_seconds, show_short

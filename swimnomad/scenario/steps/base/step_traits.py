@@ -5,8 +5,8 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import ClassVar, Literal, NamedTuple
 
-from swimnomad.base.faults import Latency
-from swimnomad.base.names import Value
+from swimnomad.base.latency import Latency
+from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
 from swimnomad.scenario.facts.messages import NewsKind

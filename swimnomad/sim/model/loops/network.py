@@ -6,7 +6,8 @@ Each packet is lost or delayed independently. TCP turns loss into delay with Lin
 
 import math
 
-from swimnomad.base.faults import DELAY_MAX, LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
+from swimnomad.base.fault_table import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
+from swimnomad.base.latency import DELAY_MAX
 from swimnomad.sim.model.loops.layout import (
     CONSTANT,
     HELD,

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.clusters.state.saved import ClusterState
 from swimnomad.tools.diagnose.findings import Finding
 

@@ -6,9 +6,9 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
+from swimnomad.base.values import Value
 from swimnomad.clusters.state.links import Link, LinkChecker, Links
 from swimnomad.clusters.state.reader import StateReader
 from swimnomad.errors import UsageError

@@ -6,8 +6,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario

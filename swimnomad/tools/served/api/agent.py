@@ -6,7 +6,8 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.features.clients.on_sim import ClientBackend
 from swimnomad.features.clients.sim_client import SimClient
 from swimnomad.features.servers.sim.cluster import server_on

@@ -8,7 +8,8 @@ from functools import partial
 from ipaddress import IPv4Address, ip_address
 from typing import NoReturn
 
-from swimnomad.base.faults import FaultTable, LinkFault
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE_HOST, Operation
 from swimnomad.errors import UsageError
 from swimnomad.features.servers.sim.waits import Wait

@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from swimnomad.base.faults import FaultTable, LinkFault
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.base.texts import printable
 from swimnomad.errors import OperationError

@@ -7,7 +7,7 @@ import selectors
 import socket
 from contextlib import ExitStack, suppress
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.errors import UsageError, error_text
 from swimnomad.sim.host import BACKLOG_MAX, Host

@@ -5,7 +5,7 @@ import socket
 from contextlib import suppress
 from typing import ClassVar
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.sim.streams import Segment, StreamEnd, StreamInput

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import trio
 
-from swimnomad.base.faults import FaultTable
+from swimnomad.base.fault_table import FaultTable
 from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
 from swimnomad.protocol.serf.events import MemberFailed
 from swimnomad.protocol.serf.node import SerfNode

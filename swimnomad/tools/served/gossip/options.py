@@ -6,8 +6,9 @@ from ipaddress import IPv4Address
 
 import msgspec
 
-from swimnomad.base.names import OUTSIDE, Address, Value
+from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.base.prose import listed
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.joining import split_address
 from swimnomad.products.catalog import PRODUCTS

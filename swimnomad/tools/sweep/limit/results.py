@@ -8,7 +8,7 @@ from typing import Literal
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER, TRAFFIC
 from swimnomad.tools.sweep.grid import Setting

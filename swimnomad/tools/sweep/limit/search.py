@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Generator, Sequence
 from typing import Literal, NamedTuple
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.scenario.facts.events import Outcome
 from swimnomad.tools.batch.statistics import (
     CONFIDENCE,

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.hooks.exceptions import note_output
 from swimnomad.features.apps.sim.process import running
 from swimnomad.features.apps.sim.turns import Log

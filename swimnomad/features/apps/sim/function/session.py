@@ -7,7 +7,8 @@ from concurrent.futures import Future
 from itertools import count
 from typing import Any
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation
+from swimnomad.base.values import Value
 from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.session import Job, MemberSession
 from swimnomad.nomad.gossip.joining import find_targets

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
+from swimnomad.base.fault_table import RETRANSMISSION_TIMEOUT
 from swimnomad.features.apps.sim.net.messages import WINDOW_STEP_BYTES, TcpTimeouts
 from swimnomad.sim.streams import (
     SEGMENT_ATTEMPTS_MAX,

@@ -1,7 +1,8 @@
 """The effects and inputs of sockets, besides the stream inputs that the protocol core also gets."""
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream
+from swimnomad.base.values import Value
 from swimnomad.sim.streams import StreamInput
 
 ANY_HOST = "0.0.0.0"

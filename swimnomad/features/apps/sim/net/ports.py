@@ -7,7 +7,9 @@ from functools import cached_property, partial
 from itertools import count
 from typing import ClassVar
 
-from swimnomad.base.faults import FaultTable, Latency, Transport
+from swimnomad.base.fault_table import FaultTable
+from swimnomad.base.faults import Transport
+from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address, Stream
 from swimnomad.features.apps.sim.net import messages
 from swimnomad.features.apps.sim.net.connection import Connection

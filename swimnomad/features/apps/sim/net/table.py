@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping
 from itertools import count
 
 from swimnomad.base.faults import Transport
-from swimnomad.base.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.net import messages
 from swimnomad.features.apps.sim.net.messages import (
     ANY_HOST,

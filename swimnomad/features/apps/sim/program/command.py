@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Literal
 
-from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
+from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 
 _INTERPRETER = re.compile(r"python[\d.]*t?")

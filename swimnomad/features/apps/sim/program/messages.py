@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from swimnomad.base.names import Value
+from swimnomad.base.values import Value
 from swimnomad.features.apps.sim.program.command import PythonCommand
 
 

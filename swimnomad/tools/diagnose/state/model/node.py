@@ -8,7 +8,8 @@ from enum import Enum, auto
 
 from msgspec import field
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address
+from swimnomad.base.values import Value
 from swimnomad.products.state.views import CatalogNode, NodeView, Peer, RingEntry, Status
 
 Key = int

@@ -29,6 +29,7 @@ from swimnomad.live.hosts.isolation import check_possible, isolated
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.protocol.serf.events import MemberFailed
 from swimnomad.sim.host import Host
+from swimnomad.sim.host_faults import limit_cpu
 from swimnomad.sim.world import World
 
 RESULTS = Path(__file__).resolve().parent / "starved.json"
@@ -69,7 +70,7 @@ def simulate(case: Case, size: int = SIZE, length: float = LENGTH) -> Outcome:
     else:
         quota, period = quota_of(case.own_share)
         for host in hosts:
-            host.limit_cpu(quota / 1e6, period / 1e6)
+            limit_cpu(host, quota / 1e6, period / 1e6)
         world.run_for(length)
         for host in hosts:
             host.feed()

@@ -22,7 +22,7 @@ COMPILED = {
     "membership node probe pushpull relays selection shuffle suspicion ticker",
     "protocol/serf": "context delegate filter inbox intent_traffic intents lamport members "
     "membership node plain positioning queues",
-    "sim": "host network traffic",
+    "sim": "connections host inbox network traffic",
     "journal": "rendering writer",
 }
 """Modules for mypyc, by package. Other modules cannot subclass their classes."""

@@ -15,7 +15,8 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.files.shipped import ShippedScenario, shipped_scenarios
 from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.run import run_scenario
-from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Grid, Setting
+from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Grid
+from swimnomad.tools.sweep.settings import Setting
 
 VARIANTS = ("3", "30", "300", "consul", "nomad", "serf")
 

@@ -5,6 +5,7 @@ import pickle
 import pytest
 
 from swimnomad.errors import MalformedDocument, OperationError, OutOfRange
+from swimnomad.tools.sweep.settings import SettingError
 
 
 @pytest.mark.parametrize("may_have_happened", [False, True])
@@ -20,6 +21,7 @@ def test_pickling_preserves_may_have_happened_flag(may_have_happened):
     [
         (OutOfRange("loss", 1.5, 0.0, 1.0), "loss must be 0 to 1, got 1.5"),
         (MalformedDocument("a.yaml:3", "not YAML"), "a.yaml:3: not YAML"),
+        (SettingError("cluster.nodse", "unknown key"), "--set cluster.nodse: unknown key"),
     ],
 )
 def test_pickling_preserves_fields_and_text(error, text):

@@ -12,6 +12,7 @@ from swimnomad.base.latency import Latency
 from swimnomad.products.catalog import product_named
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.sim.converged import converge
+from swimnomad.sim.host_faults import starve
 from swimnomad.sim.network import Link
 
 SIZE_MIN, SIZE_MAX = 3, 200
@@ -88,7 +89,7 @@ class _Trial:
     def pause(self) -> list[str]:
         host = self.cluster.host(self.victim)
         if self.rng.random() < 0.3:
-            host.starve(Latency("uniform", 0.0, self.rng.uniform(1.5, 4) * self.interval))
+            starve(host, Latency("uniform", 0.0, self.rng.uniform(1.5, 4) * self.interval))
             self.wait(20, 60)
             host.feed()
             return [self.victim]

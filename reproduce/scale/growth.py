@@ -15,7 +15,7 @@ from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
-from swimnomad.sim.model.loops.layout import ALIVE_MESSAGE
+from swimnomad.sim.model.loops.kinds import ALIVE_MESSAGE
 
 SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 10), (10**6, 5))
 """Members and seeds."""

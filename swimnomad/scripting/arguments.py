@@ -179,7 +179,7 @@ def parse(document: Mapping[str, object], *, has_nomad_clients: bool = False) ->
     try:
         return load_nodes(root, reader, _SOURCE)
     except InvalidFile as error:
-        raise _error(*error.errors[0].problem.split(": ", 1)) from None
+        raise _error(error.errors[0].key, error.errors[0].text) from None
 
 
 def validate(scenario: Scenario, on: str) -> None:

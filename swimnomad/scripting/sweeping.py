@@ -18,8 +18,9 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scripting.arguments import flow_text, yaml_node
 from swimnomad.scripting.cluster import Cluster
 from swimnomad.tools.engines import Engine, open_engine
-from swimnomad.tools.sweep.grid import checked_setting, choose_grid
+from swimnomad.tools.sweep.grid import choose_grid
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
+from swimnomad.tools.sweep.settings import SettingError, checked_setting
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.sweep.sweep import Sweep
 
@@ -82,12 +83,8 @@ def sweep(
             grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle)
             is_allowed = allow_commands or isinstance(scenario, Cluster)
             running = Sweep(grid, chosen, store, "" if is_allowed else "pass allow_commands=True")
-        except UsageError as error:
-            if "--set" not in str(error):
-                raise
-            raise UsageError(
-                str(error).replace("--set ", "").replace("--set", "settings")
-            ) from None
+        except SettingError as error:
+            raise UsageError(f"{error.key or 'settings'}: {error.problem}") from None
         running.find_kept()
         for _ in running.run(engine):
             pass

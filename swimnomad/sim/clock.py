@@ -4,6 +4,7 @@ The clock can run fast or slow, jump forward or stall. Like the monotonic clock 
 use for timeouts, it never goes backwards: a negative jump stalls it for that many seconds instead.
 """
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 
 from swimnomad.errors import UsageError
@@ -13,16 +14,20 @@ EPOCH = datetime(2025, 1, 1, tzinfo=UTC)
 RATE_MIN = 0.01
 RATE_MAX = 100.0
 JUMP_MAX = 86_400.0
+DRIFT_MAX = 0.9
+DRIFT_INTERVAL_MIN = 0.001
 
 
 class Clock:
     """A local clock. `own` values are local time; all other times are simulated time."""
 
-    __slots__ = ("_base", "_own_base", "rate")
+    __slots__ = ("_base", "_own_base", "drift", "rate")
 
     def __init__(self) -> None:
         self.rate = 1.0
         """Local seconds per simulated second."""
+        self.drift: Callable[[], None] | None = None
+        """The recurring action that changes the rate, if any."""
         self._base = 0.0
         self._own_base = 0.0
 

@@ -1,10 +1,12 @@
-"""A simulated machine that runs one core, executes its effects and supports fault injection.
+"""A simulated machine that runs one core: it passes on inputs and timers, and executes the effects.
 
 Process states: not booted, running, paused, dead. While it is paused (SIGSTOP), the kernel still
 accepts datagrams and connections for it. On resume, overdue timers fire first and queued input
 follows, so a probe can fail although its ack has arrived. Serf behaves like that, whereas our own
-agent reads its sockets first. A process can also be starved of CPU, and the host's clock can
-deviate from simulated time.
+agent reads its sockets first.
+
+The kernel's buffers are in `inbox.py`, and TCP is in `connections.py`. `host_faults.py` starves
+the process of CPU, and makes the clock deviate from simulated time.
 """
 
 import math
@@ -14,7 +16,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from swimnomad.base.fault_table import FaultTable
-from swimnomad.base.latency import Latency
 from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.base.values import Value
@@ -23,28 +24,27 @@ from swimnomad.protocol.serf.timers import ROUTINE_TIMERS, ReconnectTick
 from swimnomad.protocol.swim.effects import (
     CloseStream,
     Core,
-    Effect,
     Emit,
     Event,
-    OpenOneWayStream,
     OpenStream,
     SendDatagram,
-    WriteStream,
 )
 from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     LetTicksRest,
     Shutdown,
     Start,
-    StreamEnded,
-    StreamOpened,
     Timer,
     TimerSkipped,
 )
 from swimnomad.protocol.swim.timers import GossipTick, PushPullTick
-from swimnomad.protocol.wire.messages import MessageType
 from swimnomad.sim.clock import Clock
+from swimnomad.sim.connections import Connections
 from swimnomad.sim.cores import find_gossip_node
+from swimnomad.sim.inbox import (
+    Inbox,
+    Incoming,
+)
 from swimnomad.sim.network import Network
 from swimnomad.sim.schedule import Jump, Schedule
 from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
@@ -56,16 +56,6 @@ if TYPE_CHECKING:
     from swimnomad.sim.starvation import Action, LateReader
     from swimnomad.sim.tcp_packets import GossipLoop
 
-RECEIVE_BUFFER_BYTES = 425_984
-"""Effective UDP buffer size when a socket requests more than Linux's default 208 KiB limit."""
-DATAGRAM_OVERHEAD_BYTES = 768
-"""Kernel bookkeeping overhead per queued datagram, in bytes."""
-DRIFT_MAX = 0.9
-DRIFT_INTERVAL_MIN = 0.001
-BACKLOG_MAX = 128
-"""Size of the accept backlog of a paused process."""
-_ASIDE_STREAMS = 1 << 40
-"""A stream number that no core reaches."""
 _DIAL_TIMERS = (PushPullTick, ReconnectTick)
 """The timers that fire after the queued input on resume. memberlist reads the state for a push/pull
 only once it is connected (v0.7.0, net.go, sendAndReceiveState), and has handled that input by then.
@@ -122,11 +112,8 @@ class Host:
     needs_acks: ClassVar[bool] = False
     __slots__ = (
         "_clock",
-        "_drifts",
-        "_inbound",
+        "_connections",
         "_inbox",
-        "_inbox_bytes",
-        "_inbox_connections",
         "_inspector",
         "_journal",
         "_late",
@@ -137,7 +124,6 @@ class Host:
         "_own_now",
         "_rests",
         "_rng",
-        "_schedule",
         "_seed",
         "_stream_network",
         "_timers",
@@ -155,6 +141,7 @@ class Host:
         "name",
         "on_error",
         "region",
+        "schedule",
         "streams",
         "traffic",
         "witness",
@@ -200,7 +187,7 @@ class Host:
         self.gossip_loop: GossipLoop | None = None
         """None if sending a packet never takes time."""
         self.traffic = Traffic()
-        self._schedule = schedule
+        self.schedule = schedule
         self._network = network
         self._stream_network = streams
         self._journal = journal
@@ -209,16 +196,13 @@ class Host:
         self._seed = seed
         self._rng: random.Random | None = None
         self._clock: Clock | None = None
-        self._drifts = 0
         self._own_now = 0.0
         self._late: LateReader | LimitedProcess | None = None
         self._timers = schedule.timers(self._fire)
         self._overdue: list[tuple[SetTimer[Timer], int]] = []
         self._left_over: list[Action] = []
-        self._inbox: list[DatagramReceived | StreamInput] = []
-        self._inbox_bytes = 0
-        self._inbox_connections = 0
-        self._inbound = 0
+        self._inbox = Inbox()
+        self._connections = Connections(self, schedule, network, streams)
 
     @property
     def is_starved(self) -> bool:
@@ -244,7 +228,7 @@ class Host:
     @property
     def is_skewed(self) -> bool:
         """Whether the clock is stopped, or runs at another rate than the world's."""
-        return self._clock is not None and self._clock.is_skewed(self._schedule.now)
+        return self._clock is not None and self._clock.is_skewed(self.schedule.now)
 
     @property
     def _has_process_fault(self) -> bool:
@@ -253,7 +237,7 @@ class Host:
     @property
     def clock_time(self) -> float:
         """The host's local time, in seconds since the simulation started."""
-        now = self._schedule.now
+        now = self.schedule.now
         return now if self._clock is None else self._clock.own(now)
 
     def world_time(self, own: float) -> float:
@@ -286,33 +270,33 @@ class Host:
 
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
             transport = self._network.packet_transport
-            self._note("boot", address=self.address, recipe=recipe, packets=transport)
+            self.note("boot", address=self.address, recipe=recipe, packets=transport)
         self.boots += 1
-        self.booted_at = self._schedule.now
+        self.booted_at = self.schedule.now
         self._network.attach(self)
         self.give(Start(advertise or self.address, incarnation))
-        self._let_ticks_rest(True)
+        self.let_ticks_rest(True)
 
     def kill(self) -> None:
         """Kill the process without notifying its peers, and reset its connections."""
         assert self.core is not None, f"{self.name} is not running"
         self._wake()
-        self._note("kill")
+        self.note("kill")
         self._end()
 
     def stop(self) -> None:
         """Shut the core down and end the process, as an agent does after leaving."""
         if self.core is not None:
             self.give(Shutdown())
-            self._note("stop")
+            self.note("stop")
             self._end()
 
     def pause(self) -> None:
         """Pause the process (SIGSTOP): timers are deferred and the kernel queues input."""
         assert self.core is not None, f"{self.name} is not running"
         if not self.is_paused:
-            self._let_ticks_rest(False)
-            self._note("pause")
+            self.let_ticks_rest(False)
+            self.note("pause")
             self.is_paused = True
             if self._late is not None:
                 self._late.is_held = True
@@ -321,70 +305,51 @@ class Host:
         """Resume the process (SIGCONT)."""
         if not self.is_paused:
             return
-        self._note("resume")
+        self.note("resume")
         self.is_paused = False
         overdue, self._overdue = self._overdue, []
-        inbox, self._inbox = self._inbox, []
+        held, self._inbox.held = self._inbox.held, []
         left_over, self._left_over = self._left_over, []
         for read in left_over:
             read()
         if self._late is not None:
             self._late.resume()
         self._fire_overdue([one for one in overdue if not isinstance(one[0].timer, _DIAL_TIMERS)])
-        for incoming in inbox:
+        for incoming in held:
             self._read_in_time(incoming)
         self._fire_overdue([one for one in overdue if isinstance(one[0].timer, _DIAL_TIMERS)])
         for companion in self.companions:
             companion.resume()
-        self._let_ticks_rest(True)
+        self.let_ticks_rest(True)
 
     def _fire_overdue(self, overdue: list[tuple[SetTimer[Timer], int]]) -> None:
         for setting, changes in overdue:
             if self._is_set(setting) and changes == self._timers.changes:
                 self._fire(setting)
 
-    def starve(self, delay: Latency) -> None:
-        """Delay the handling of each datagram, stream event and timer by a random time.
-
-        Order is preserved. Pending input fills the same bounded buffer as during a pause.
-
-        Raises:
-            UsageError: If the process is not running or the distribution is invalid.
-        """
-        delay.validate("delay")
-        if self.core is None and not self.runs_app:
-            raise UsageError(f"{self.name} is not running")
-        self.feed()
-        self._let_ticks_rest(False)
-        self._note("starve", delay=delay)
-        from swimnomad.sim.starvation import LateReader
-
-        self._late = LateReader(self._schedule, self._own_rng(), delay)
-        self._late.is_held = self.is_paused
-
-    def limit_cpu(self, quota: float, period: float) -> None:
-        """Limit the process to `quota` CPU seconds per `period`.
+    def slow_down(
+        self, make_reader: Callable[[], LateReader | LimitedProcess], fault: str, **details: object
+    ) -> None:
+        """Let a reader decide when the process handles its input and timers, until `feed`.
 
         Pending input fills the same bounded buffer as during a pause.
 
         Raises:
             UsageError: If the process is not running.
         """
-        from swimnomad.sim.cpu_limit import LimitedProcess
-
         if self.core is None and not self.runs_app:
             raise UsageError(f"{self.name} is not running")
         self.feed()
-        self._let_ticks_rest(False)
-        self._note("limit-cpu", quota=quota, period=period)
-        self._late = LimitedProcess(self._schedule, self._own_rng(), quota, period, self.traffic)
+        self.let_ticks_rest(False)
+        self.note(fault, **details)
+        self._late = make_reader()
         self._late.is_held = self.is_paused
 
     def feed(self) -> None:
         """End starvation or a CPU limit and process the backlog."""
         if self._late is None:
             return
-        self._note("feed")
+        self.note("feed")
         waiting = self._late.take_all()
         self._late = None
         if self.is_paused:
@@ -392,53 +357,37 @@ class Host:
             return
         for read in waiting:
             read()
-        self._let_ticks_rest(True)
+        self.let_ticks_rest(True)
 
-    def set_clock_rate(self, rate: float) -> None:
-        """Make the host's clock run fast (rate above 1) or slow.
+    def own_clock(self) -> Clock:
+        """Return the clock in order to change it. Call `reschedule_timers` afterwards."""
+        self._wake()
+        if self._clock is None:
+            self._clock = Clock()
+        return self._clock
 
-        Raises:
-            UsageError: If the rate is out of range.
-        """
-        self._own_clock().set_rate(rate, self._schedule.now)
-        self._note("clock-rate", rate=rate)
-        self._drifts += 1  # Cancels any drift in progress.
-        self._reschedule_timers()
+    def reschedule_timers(self) -> None:
+        """Reschedule all timers after a change to the host's clock."""
+        self._timers.changes += 1
+        clock = self.own_clock()
+        for setting in sorted(self._timers.settings.values(), key=lambda one: one.at):
+            self._timers.set(setting, clock.world(setting.at))
+        for companion in self.companions:
+            companion.reschedule_timers()
+        if self.clock_changed is not None:
+            self.clock_changed()
 
-    def jump_clock(self, seconds: float) -> None:
-        """Move the host's clock forward, or stall it if `seconds` is negative.
+    @property
+    def rng(self) -> random.Random:
+        """The random generator for the host's faults."""
+        if self._rng is None:
+            self._rng = random.Random(f"{self._seed}/{self.name}/host")
+        return self._rng
 
-        Raises:
-            UsageError: If the jump exceeds one day.
-        """
-        self._let_ticks_rest(False)
-        self._own_clock().jump(seconds, self._schedule.now)
-        self._note("clock-jump", seconds=seconds)
-        self._reschedule_timers()
-        self._let_ticks_rest(True)
-
-    def drift_clock(self, deviation: float, interval: float) -> None:
-        """Pick a random clock rate within 1 ± `deviation` every `interval` seconds.
-
-        Raises:
-            UsageError: If the deviation is too large or the interval too short.
-        """
-        if not (0 <= deviation <= DRIFT_MAX and interval >= DRIFT_INTERVAL_MIN):
-            raise UsageError(
-                f"clock drift must be 0 to {DRIFT_MAX} with an interval of at least "
-                f"{DRIFT_INTERVAL_MIN} s, got {deviation:g} every {interval:g} s"
-            )
-        self._note("clock-drift", deviation=deviation, interval=interval)
-        self._drifts += 1
-        self._drift(deviation, interval, self._drifts)
-
-    def _drift(self, deviation: float, interval: float, drift: int) -> None:
-        if drift != self._drifts:
-            return
-        rate = 1.0 + self._own_rng().uniform(-deviation, deviation)
-        self._own_clock().set_rate(rate, self._schedule.now)
-        self._reschedule_timers()
-        self._schedule.at(self._schedule.now + interval, self._drift, deviation, interval, drift)
+    def note(self, fault: str, **details: object) -> None:
+        """Record a fault or another change of the host in the journal."""
+        if self._journal is not None:
+            self._journal.fault(self.schedule.now, self.name, fault, **details)
 
     def move(self, address: Address) -> None:
         """Change the host's address while no process is running."""
@@ -454,7 +403,7 @@ class Host:
         assert core is not None, f"{self.name} is not running"
         if inspector is not None and inspector.has_raised:
             return
-        now = own = self._schedule.now
+        now = own = self.schedule.now
         if self.jump is not None and not (
             now <= self.jump.drained and isinstance(incoming, DatagramReceived | StreamInput)
         ):
@@ -492,8 +441,8 @@ class Host:
                 traffic = self.traffic
                 traffic.datagrams_sent += 1
                 traffic.datagram_bytes_sent += len(effect.data)
-                if self._network.has_zones:
-                    self._count_zones(effect.to, effect.data)
+                if self._network.has_zones and self._network.crosses_zones(self, effect.to):
+                    traffic.cross_zone_bytes_sent += len(effect.data)
                 self._network.send_datagram(self, effect.to, effect.data)
             elif kind is Emit:
                 try:
@@ -502,7 +451,7 @@ class Host:
                 except Exception as error:
                     self.fail(error)
             else:
-                self._carry_out_stream(effect)
+                self._connections.carry_out(effect)
 
     def fail(self, error: Exception) -> None:
         """Pass an exception of the process to `on_error`, or else raise it."""
@@ -512,11 +461,10 @@ class Host:
 
     def send_aside(self, to: Address, data: bytes, timeout: float) -> None:
         """Send a push/pull on a connection that the core does not know, so it ignores the reply."""
-        self._inbound += 1
-        stream = Stream(False, _ASIDE_STREAMS + self._inbound)
-        self._note("send-aside", stream=stream, to=to, data=data)
-        self._carry_out_stream(OpenStream(stream, to, data))
-        self._schedule.at(self._schedule.now + timeout, self._carry_out_stream, CloseStream(stream))
+        stream, carry_out = self._connections.next_aside(), self._connections.carry_out
+        self.note("send-aside", stream=stream, to=to, data=data)
+        carry_out(OpenStream(stream, to, data))
+        self.schedule.at(self.schedule.now + timeout, carry_out, CloseStream(stream))
 
     @property
     def timers(self) -> Iterable[SetTimer[Timer]]:
@@ -545,12 +493,10 @@ class Host:
             return
         incoming = DatagramReceived(data, source)
         traffic = self.traffic
-        if must_wait := self.is_paused or self._late is not None:
-            size = len(data) + DATAGRAM_OVERHEAD_BYTES
-            if self._inbox_bytes + size > RECEIVE_BUFFER_BYTES:
-                traffic.datagrams_dropped += 1
-                return
-            self._inbox_bytes += size
+        must_wait = self.is_paused or self._late is not None
+        if must_wait and not self._inbox.has_space_for(incoming):
+            traffic.datagrams_dropped += 1
+            return
         traffic.datagrams_received += 1
         traffic.datagram_bytes_received += len(data)
         if must_wait:
@@ -564,27 +510,26 @@ class Host:
 
     def can_accept(self) -> bool:
         """Return whether the accept backlog has space."""
-        return self.core is not None and self._inbox_connections < BACKLOG_MAX
+        return self.core is not None and self._inbox.can_accept
 
     def next_inbound(self) -> Stream:
         """Return an ID for an accepted connection, unique even across restarts."""
-        self._inbound += 1
-        return Stream(True, self._inbound)
+        return self._connections.next_inbound()
 
     def receive_stream(self, incoming: StreamInput) -> None:
         """Deliver a connection event, or queue it if the process is paused or starved."""
         if self.core is None:
             return
         if self.is_paused or self._late is not None:
-            self._inbox_connections += isinstance(incoming, StreamOpened)
             self._defer(incoming)
         else:
             self.give(incoming)
 
-    def _defer(self, incoming: DatagramReceived | StreamInput) -> None:
-        """Queue input for which buffer space has already been reserved."""
+    def _defer(self, incoming: Incoming) -> None:
+        """Queue input that the process cannot read yet."""
+        self._inbox.reserve(incoming)
         if self.is_paused:
-            self._inbox.append(incoming)
+            self._inbox.held.append(incoming)
         else:
             self._read_in_time(incoming)
 
@@ -595,22 +540,19 @@ class Host:
         else:
             self._late.add(action)
 
-    def _read_in_time(self, incoming: DatagramReceived | StreamInput) -> None:
+    def _read_in_time(self, incoming: Incoming) -> None:
         read = partial(self._read, incoming)
         if self._late is not None and isinstance(incoming, DatagramReceived):
             self._late.add_datagram(read)
         else:
             self.do_in_time(read)
 
-    def _read(self, incoming: DatagramReceived | StreamInput) -> None:
+    def _read(self, incoming: Incoming) -> None:
         """Pass queued input to the core and release its buffer space."""
-        if isinstance(incoming, DatagramReceived):
-            self._inbox_bytes -= len(incoming.data) + DATAGRAM_OVERHEAD_BYTES
-        else:
-            self._inbox_connections -= isinstance(incoming, StreamOpened)
+        self._inbox.release(incoming)
         self.give(incoming)
 
-    def _let_ticks_rest(self, allowed: bool) -> None:
+    def let_ticks_rest(self, allowed: bool) -> None:
         """Enable or disable skipping of idle gossip ticks.
 
         The core reacts to late ticks, so skipping must end before a fault delays them, and it stays
@@ -635,46 +577,7 @@ class Host:
         self._left_over.clear()
         self._timers.settings.clear()
         self._overdue.clear()
-        self._inbox.clear()
-        self._inbox_bytes = self._inbox_connections = 0
-
-    def _carry_out_stream(self, effect: Effect) -> None:
-        match effect:
-            case OpenStream(stream, to, data):
-                self.traffic.streams_opened += 1
-                self._stream_network.dial(self, stream, to, data)
-                self.streams[stream].on_established = partial(self._on_established, effect)
-            case WriteStream(stream, data):
-                if end := self.streams.get(stream):
-                    self.traffic.stream_bytes_sent += len(data)
-                    self._count_zones(end.peer.host.address if end.peer else end.remote, data)
-                    self._stream_network.write(end, data)
-            case CloseStream(stream):
-                if end := self.streams.get(stream):
-                    self._stream_network.close(end)
-            case _:
-                raise AssertionError(f"unknown effect {effect!r}")
-
-    def _on_established(self, opening: OpenStream) -> None:
-        """Count the request of a connection. One that is refused or blocked writes nothing."""
-        self.traffic.stream_bytes_sent += len(opening.data)
-        self._count_zones(opening.to, opening.data)
-        if (swim := find_gossip_node(self.core)) is not None:
-            if opening.stream.number < _ASIDE_STREAMS:
-                swim.note_connected(opening.stream)
-            elif swim.sent_counts is not None:
-                swim.sent_counts.add_bytes(MessageType.PUSH_PULL, len(opening.data))
-        if isinstance(opening, OpenOneWayStream):
-            self._schedule.at(self._schedule.now, self._end_one_way, self.streams[opening.stream])
-
-    def _end_one_way(self, end: StreamEnd) -> None:
-        """Let the core close a stream that expects no reply, once the kernel has taken its data."""
-        if not end.is_closed:
-            self.receive_stream(StreamEnded(end.stream))
-
-    def _count_zones(self, to: Address, data: bytes) -> None:
-        if self._network.has_zones and self._network.crosses_zones(self, to):
-            self.traffic.cross_zone_bytes_sent += len(data)
+        self._inbox = Inbox()
 
     def _fire(self, setting: SetTimer[Timer]) -> None:
         if self.is_paused or (self.jump is not None and isinstance(setting.timer, ROUTINE_TIMERS)):
@@ -688,8 +591,8 @@ class Host:
             self.give(TimerFired(setting.timer), setting.at)
 
     def _fire_gossip_tick(self, setting: SetTimer[Timer], loop: GossipLoop) -> None:
-        if loop.unsent or loop.blocked_until > self._schedule.now:
-            self._timers.set(setting, max(loop.blocked_until, self._schedule.now))
+        if loop.unsent or loop.blocked_until > self.schedule.now:
+            self._timers.set(setting, max(loop.blocked_until, self.schedule.now))
         else:
             loop.is_in_tick = True
             self._fire_late(setting)
@@ -703,30 +606,3 @@ class Host:
     def _is_set(self, setting: SetTimer[Timer]) -> bool:
         """Return whether a timer is still pending: not replaced, cancelled or killed."""
         return self._timers.settings.get(setting.timer) is setting
-
-    def _reschedule_timers(self) -> None:
-        """Reschedule all timers after a change to the host's clock."""
-        self._timers.changes += 1
-        clock = self._own_clock()
-        for setting in sorted(self._timers.settings.values(), key=lambda one: one.at):
-            self._timers.set(setting, clock.world(setting.at))
-        for companion in self.companions:
-            companion.reschedule_timers()
-        if self.clock_changed is not None:
-            self.clock_changed()
-
-    def _own_clock(self) -> Clock:
-        """Return the clock in order to change it."""
-        self._wake()
-        if self._clock is None:
-            self._clock = Clock()
-        return self._clock
-
-    def _own_rng(self) -> random.Random:
-        if self._rng is None:
-            self._rng = random.Random(f"{self._seed}/{self.name}/host")
-        return self._rng
-
-    def _note(self, fault: str, **details: object) -> None:
-        if self._journal is not None:
-            self._journal.fault(self._schedule.now, self.name, fault, **details)

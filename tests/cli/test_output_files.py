@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.tools.sweep.grid import parse_setting
+from swimnomad.tools.sweep.settings import parse_setting
 from tests.cli.cli_support import CommandLine
 from tests.cli.run.test_run_on_agents import read_all
 

@@ -10,6 +10,7 @@ from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema
 from swimnomad.journal.writer import Journal
+from swimnomad.sim.host_faults import set_clock_rate
 from tests.sim.server_regions import Region
 
 SETTINGS = RaftSettings(
@@ -36,7 +37,7 @@ def lines(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
         region.written(f"w{number}")
     region.run(3.0)
     follower, other = region.followers()
-    region.cluster.host(follower.name).set_clock_rate(0.9)
+    set_clock_rate(region.cluster.host(follower.name), 0.9)
     region.cluster.kill(region.leader().name)
     region.leader()
     region.restart(next(name for name in region.names if not region.cluster.server(name)))

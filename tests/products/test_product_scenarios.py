@@ -19,7 +19,8 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 
 INPUTS = Path(__file__).parent / "inputs"
 CRASH = (

@@ -12,7 +12,8 @@ from swimnomad.scenario.results.executed import _product
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 
 
 def simulate(text):

@@ -8,6 +8,7 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived, StreamReceived
 from swimnomad.sim.cpu_limit import COLLECTION, READ, SEND, WAKE
+from swimnomad.sim.host_faults import limit_cpu
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Toy, outbound, two_hosts
@@ -24,7 +25,7 @@ def quiet_world(seed: int = 1) -> World:
 def test_work_within_quota_runs_immediately() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.limit_cpu(0.5, PERIOD)
+    limit_cpu(b, 0.5, PERIOD)
     a.give(Command((SendDatagram(b.address, b"x"),)))
     b.give(Command((SetTimer(Alarm(1), 3.0),)))
     world.run_until(10)
@@ -35,7 +36,7 @@ def test_work_within_quota_runs_immediately() -> None:
 def test_work_beyond_quota_waits_for_later_periods() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.limit_cpu(QUOTA, PERIOD)
+    limit_cpu(b, QUOTA, PERIOD)
     a.give(Command((SendDatagram(b.address, b"x"),) * 1000))
     world.run_until(20)
     read = len(toy.inputs(DatagramReceived))
@@ -48,7 +49,7 @@ def test_work_beyond_quota_waits_for_later_periods() -> None:
 def test_datagram_backlog_does_not_block_timers_and_streams() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.limit_cpu(QUOTA, PERIOD)
+    limit_cpu(b, QUOTA, PERIOD)
     b.give(Command((SetTimer(Alarm(1), 5.0),)))
     datagrams = (SendDatagram(b.address, b"x"),) * 400
     a.give(Command((*datagrams, OpenStream(outbound(1), b.address, b"y"))))
@@ -64,7 +65,7 @@ def test_sending_uses_cpu_time() -> None:
     world = quiet_world()
     sender = Toy({TimerFired: lambda _, __: [SendDatagram(a.address, b"x")] * 10})
     a, _, b, _ = two_hosts(world, second=sender)
-    b.limit_cpu(0.5, PERIOD)
+    limit_cpu(b, 0.5, PERIOD)
     b.give(Command((SetTimer(Alarm(1), 1.0), SetTimer(Alarm(2), 1.0))))
     world.run_until(2)
     first, second = sender.times(TimerFired)
@@ -74,7 +75,7 @@ def test_sending_uses_cpu_time() -> None:
 def test_pause_holds_queued_work_and_feed_removes_limit() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.limit_cpu(QUOTA, PERIOD)
+    limit_cpu(b, QUOTA, PERIOD)
     a.give(Command((SendDatagram(b.address, b"x"),) * 400))
     world.run_until(3)
     b.pause()
@@ -94,7 +95,7 @@ def test_same_seed_gives_same_timing() -> None:
     for _ in range(2):
         world = quiet_world()
         a, _, b, toy = two_hosts(world)
-        b.limit_cpu(QUOTA, PERIOD)
+        limit_cpu(b, QUOTA, PERIOD)
         a.give(Command((SendDatagram(b.address, b"x"),) * 100))
         world.run_until(50)
         found.append(toy.times(DatagramReceived))
@@ -106,4 +107,4 @@ def test_stopped_process_cannot_be_limited() -> None:
     _, _, b, _ = two_hosts(world)
     b.kill()
     with pytest.raises(UsageError, match="b is not running"):
-        b.limit_cpu(QUOTA, PERIOD)
+        limit_cpu(b, QUOTA, PERIOD)

@@ -7,6 +7,7 @@ from swimnomad.protocol.swim.events import PingCompleted
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.core_rest import CoreGossip
+from swimnomad.sim.host_faults import set_clock_rate
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.rest import Calm
 from swimnomad.sim.world import World
@@ -25,7 +26,7 @@ def probes_after(seconds, *, skips):
     world.run_until(seconds)
     if skipper:
         assert skipper.is_skipping
-        world.hosts["node-2"].set_clock_rate(1.001)  # Stops idle skipping for good.
+        set_clock_rate(world.hosts["node-2"], 1.001)  # Stops idle skipping for good.
     timers = {
         type(timer): setting.at
         for timer, setting in world.hosts["node-1"]._timers.settings.items()

@@ -26,6 +26,7 @@ from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec, SimCluster, nomad_core
 from swimnomad.sim.host import Host
+from swimnomad.sim.host_faults import set_clock_rate, starve
 from swimnomad.sim.invariants import VIOLATIONS_MAX, Invariants, Violation
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
@@ -355,15 +356,15 @@ def lossy_link(world: World, host: Host) -> None:
 
 def starve_another(world: World, host: Host) -> None:
     """Starve another node, so that it misses refutations from the members it suspects."""
-    world.hosts["node-1"].starve(Latency("constant", 0.01))
+    starve(world.hosts["node-1"], Latency("constant", 0.01))
     world.run_for(0.3)
     world.hosts["node-1"].feed()
 
 
 def skew_another(world: World, host: Host) -> None:
-    world.hosts["node-1"].set_clock_rate(1.01)
+    set_clock_rate(world.hosts["node-1"], 1.01)
     world.run_for(0.3)
-    world.hosts["node-1"].set_clock_rate(1.0)
+    set_clock_rate(world.hosts["node-1"], 1.0)
 
 
 FAULTS = [pause, lose_at_another, lose_everywhere, lossy_link, starve_another, skew_another]

@@ -9,6 +9,7 @@ from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.protocol.raft.eligibility import NOT_ADMITTED, GuardedEligibility
 from swimnomad.protocol.raft.events import VoteFailed
+from swimnomad.sim.host_faults import set_clock_rate
 from tests.sim.server_regions import Region, refusal, write_of
 from tests.tools.explore import undone_fixes
 
@@ -189,7 +190,7 @@ def test_deposed_leader_commits_nothing_with_an_emptied_server(protocol, loss):
     region = region_of(3, protocol)
     old = region.leader()
     region.run(5)
-    region.cluster.host(old.name).set_clock_rate(0.01)  # It keeps its lease.
+    set_clock_rate(region.cluster.host(old.name), 0.01)  # It keeps its lease.
     split(region, [old.name])
     new = region.leader(other_than=old.name)
     region.written("kept")

@@ -8,6 +8,7 @@ import pytest
 from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.sim.clock import Clock
+from swimnomad.sim.host_faults import drift_clock, jump_clock, set_clock_rate
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Tick, Toy, two_hosts
 
@@ -70,16 +71,16 @@ def test_timers_follow_the_clock_and_the_core_sees_its_time() -> None:
     world = World(1)
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 4.0), SetTimer(Alarm(2), 9.0))))
-    a.set_clock_rate(2.0)
+    set_clock_rate(a, 2.0)
     fired: list[float] = []
     world.run_until(2.0)
     assert toy.times(TimerFired) == [4.0]
     assert a.clock_time == 4.0
-    a.jump_clock(5.0)
+    jump_clock(a, 5.0)
     world.run_until(2.0)
     assert toy.times(TimerFired) == [4.0, 9.0]
     a.give(Command((SetTimer(Alarm(3), 10.0),)))
-    a.jump_clock(-3.0)
+    jump_clock(a, -3.0)
     world.run_until(3.9)
     assert toy.times(TimerFired)[2:] == fired
     world.run_until(4.0)
@@ -94,7 +95,7 @@ def test_rounding_never_fires_timer_early() -> None:
     toy = Toy({TimerFired: again})  # type: ignore[dict-item]  # effects of one kind
     a, _, _, _ = two_hosts(world, toy)
     a.give(Command((SetTimer(Tick(), 0.1),)))
-    a.drift_clock(0.3, 0.07)
+    drift_clock(a, 0.3, 0.07)
     world.run_until(100)
     times = toy.times(TimerFired)
     assert 700 < len(times) < 1300
@@ -105,9 +106,9 @@ def test_rounding_never_fires_timer_early() -> None:
 def test_setting_rate_ends_drift() -> None:
     world = World(1)
     a, _, _, _ = two_hosts(world)
-    a.drift_clock(0.5, 1.0)
+    drift_clock(a, 0.5, 1.0)
     world.run_until(10.5)
-    a.set_clock_rate(1.0)
+    set_clock_rate(a, 1.0)
     behind = a.clock_time - world.now
     world.run_until(20)
     assert a.clock_time - world.now == pytest.approx(behind)
@@ -118,4 +119,4 @@ def test_invalid_drifts_are_rejected(deviation: float, interval: float) -> None:
     world = World(1)
     a, _, _, _ = two_hosts(world)
     with pytest.raises(UsageError, match=r"drift must be 0 to 0\.9"):
-        a.drift_clock(deviation, interval)
+        drift_clock(a, deviation, interval)

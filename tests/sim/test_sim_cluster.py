@@ -10,6 +10,7 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished, LeaveFinished
 from swimnomad.protocol.swim.inputs import Join, Leave
 from swimnomad.sim.cluster import NodeSpec, SimCluster, node_names
+from swimnomad.sim.host_faults import drift_clock, jump_clock, starve
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 
@@ -52,12 +53,12 @@ def journal_hash(seed: int) -> str:
         ),
     )
     world.set_fault("node-1", "uplink", LinkFault(bandwidth=Bandwidth(9_000.0), shared=True))
-    cluster.host("node-3").starve(Latency("lognormal", 0.05, 1.0))
-    cluster.host("node-1").drift_clock(0.2, 0.5)
+    starve(cluster.host("node-3"), Latency("lognormal", 0.05, 1.0))
+    drift_clock(cluster.host("node-1"), 0.2, 0.5)
     world.run_for(10)
     cluster.host("node-3").pause()
-    cluster.host("node-2").jump_clock(2.5)
-    cluster.host("node-1").jump_clock(-1.0)
+    jump_clock(cluster.host("node-2"), 2.5)
+    jump_clock(cluster.host("node-1"), -1.0)
     cluster.kill("node-4")
     world.run_for(5)
     cluster.host("node-3").resume()

@@ -22,6 +22,7 @@ from swimnomad.protocol.swim.events import NodeSuspected
 from swimnomad.protocol.swim.inputs import Leave, UpdateMeta
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.converged import boot_converged, converge, swim_nodes
+from swimnomad.sim.host_faults import jump_clock, set_clock_rate, starve
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Toy
 
@@ -105,13 +106,13 @@ def eventful_life(rests: bool, path: Path) -> str:
     cluster.host("node-2").resume()
     world.run_for(10)
     world.heal()
-    cluster.host("node-4").starve(Latency("uniform", 0.0, 0.3))
-    cluster.host("node-6").set_clock_rate(1.25)
+    starve(cluster.host("node-4"), Latency("uniform", 0.0, 0.3))
+    set_clock_rate(cluster.host("node-6"), 1.25)
     world.run_for(10)
     cluster.host("node-4").feed()
-    cluster.host("node-6").jump_clock(1.7)
+    jump_clock(cluster.host("node-6"), 1.7)
     world.run_for(5)
-    cluster.host("node-6").jump_clock(-0.7)
+    jump_clock(cluster.host("node-6"), -0.7)
     cluster.kill("node-3")
     world.run_for(25)
     cluster.command("node-1", lambda op: ForceLeave(op, "node-3.global"))

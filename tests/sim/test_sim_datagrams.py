@@ -6,7 +6,7 @@ from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
 from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.world import World

@@ -19,6 +19,7 @@ from swimnomad.nomad.timings import SWEEP_INTERVAL
 from swimnomad.protocol.raft.events import BecameLeader
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.sim.cluster import NodeSpec, SimCluster
+from swimnomad.sim.host_faults import set_clock_rate, starve
 from swimnomad.sim.world import World
 from tests.sim.server_regions import Region, refusal
 from tests.sim.test_sim_cluster import journal_hash as gossip_journal_hash
@@ -161,7 +162,7 @@ def test_follower_reads_queued_messages_before_election_timeout() -> None:
 def test_starved_follower_keeps_its_leader() -> None:
     region = Region(3, profile="lan")
     follower = region.followers()[0]
-    region.cluster.host(follower.name).starve(Latency("uniform", 0.0, 0.1))
+    starve(region.cluster.host(follower.name), Latency("uniform", 0.0, 0.1))
     region.written("slow")
     region.run_until(lambda: follower.state.policy("slow"))
     assert not region.violations
@@ -170,9 +171,9 @@ def test_starved_follower_keeps_its_leader() -> None:
 def test_server_with_fast_clock_campaigns_early_without_disruption() -> None:
     region = Region(3)
     leader, follower = region.leader(), region.followers()[0]
-    region.cluster.host(follower.name).set_clock_rate(50.0)
+    set_clock_rate(region.cluster.host(follower.name), 50.0)
     region.run(5.0)
-    region.cluster.host(follower.name).set_clock_rate(1.0)
+    set_clock_rate(region.cluster.host(follower.name), 1.0)
     region.written("after")
     assert leader.term == region.leader().term  # pre-vote protects the leader
     assert not region.violations
@@ -278,7 +279,7 @@ def journal_hash(seed: int) -> str:
     region.cluster.disk("node-2").slow(0.02)
     region.cluster.kill(region.leader().name)
     region.written("two")
-    region.cluster.host(region.leader().name).starve(Latency("lognormal", 0.02, 1.0))
+    starve(region.cluster.host(region.leader().name), Latency("lognormal", 0.02, 1.0))
     region.run(10.0)
     return journal.sha256()
 

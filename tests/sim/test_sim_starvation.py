@@ -7,7 +7,8 @@ from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
+from swimnomad.sim.host_faults import starve
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Alarm, Command, Toy, outbound, two_hosts
@@ -25,7 +26,7 @@ def test_starved_process_reads_datagrams_streams_and_timers_late_and_in_order() 
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
     b.give(Command((SetTimer(Alarm(1), 1.0),)))
-    b.starve(HALF)
+    starve(b, HALF)
     assert b.is_starved
     a.give(Command((SendDatagram(b.address, b"x"), OpenStream(outbound(1), b.address, b"y"))))
     world.run_until(10)
@@ -37,7 +38,7 @@ def test_starved_process_reads_datagrams_streams_and_timers_late_and_in_order() 
 def test_order_is_preserved_with_any_delays() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(Latency("uniform", 0.0, 2.0))
+    starve(b, Latency("uniform", 0.0, 2.0))
     for number in range(50):
         a.give(Command((SendDatagram(b.address, bytes([number])),)))
         world.run_for(0.05)
@@ -51,7 +52,7 @@ def test_queued_timer_does_not_fire_after_cancel_or_reset() -> None:
     world = quiet_world()
     a, toy, _, _ = two_hosts(world)
     a.give(Command((SetTimer(Alarm(1), 1.0), SetTimer(Alarm(2), 1.0))))
-    a.starve(HALF)
+    starve(a, HALF)
     world.run_until(1.2)
     a.give(Command((CancelTimer(Alarm(1)), SetTimer(Alarm(2), 3.0))))
     world.run_until(10)
@@ -61,7 +62,7 @@ def test_queued_timer_does_not_fire_after_cancel_or_reset() -> None:
 def test_backlog_is_read_immediately_when_starvation_ends() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(Latency("constant", 100.0))
+    starve(b, Latency("constant", 100.0))
     a.give(Command((SendDatagram(b.address, b"1"), SendDatagram(b.address, b"2"))))
     world.run_until(3)
     b.feed()
@@ -76,7 +77,7 @@ def test_backlog_is_read_immediately_when_starvation_ends() -> None:
 def test_receive_buffer_is_bounded_and_drains() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(HALF)
+    starve(b, HALF)
     room = RECEIVE_BUFFER_BYTES // (1000 + DATAGRAM_OVERHEAD_BYTES)
     a.give(Command((SendDatagram(b.address, bytes(1000)),) * (room + 9)))
     world.run_for(5)
@@ -90,7 +91,7 @@ def test_receive_buffer_is_bounded_and_drains() -> None:
 def test_delayed_input_is_held_during_pause_and_read_first_on_resume() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(HALF)
+    starve(b, HALF)
     b.give(Command((SetTimer(Alarm(1), 1.0),)))
     a.give(Command((SendDatagram(b.address, b"1"),)))
     world.run_until(0.1)
@@ -107,7 +108,7 @@ def test_delayed_input_is_held_during_pause_and_read_first_on_resume() -> None:
 def test_starvation_changes_on_paused_process_apply_after_resume() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(HALF)
+    starve(b, HALF)
     a.give(Command((SendDatagram(b.address, b"1"),)))
     world.run_until(0.1)
     b.pause()
@@ -118,7 +119,7 @@ def test_starvation_changes_on_paused_process_apply_after_resume() -> None:
     b.resume()
     assert [one.data for one in toy.inputs() if isinstance(one, DatagramReceived)] == [b"1", b"2"]
     b.pause()
-    b.starve(HALF)
+    starve(b, HALF)
     a.give(Command((SendDatagram(b.address, b"3"),)))
     world.run_until(2)
     b.resume()
@@ -129,7 +130,7 @@ def test_starvation_changes_on_paused_process_apply_after_resume() -> None:
 def test_kill_drops_backlog_and_restart_ends_starvation() -> None:
     world = quiet_world()
     a, _, b, toy = two_hosts(world)
-    b.starve(HALF)
+    starve(b, HALF)
     a.give(Command((SendDatagram(b.address, b"1"),)))
     world.run_until(0.1)
     b.kill()
@@ -146,6 +147,6 @@ def test_starvation_rejects_stopped_process_and_invalid_delay() -> None:
     a, _, b, _ = two_hosts(world)
     b.kill()
     with pytest.raises(UsageError, match="b is not running"):
-        b.starve(HALF)
+        starve(b, HALF)
     with pytest.raises(UsageError, match=r"delay\.a must be 0 to 3600"):
-        a.starve(Latency("constant", -1.0))
+        starve(a, Latency("constant", -1.0))

@@ -11,7 +11,8 @@ from swimnomad.protocol.swim.inputs import (
     StreamOpened,
     StreamReceived,
 )
-from swimnomad.sim.host import BACKLOG_MAX, Host
+from swimnomad.sim.host import Host
+from swimnomad.sim.inbox import BACKLOG_MAX
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Command, Toy, outbound, two_hosts

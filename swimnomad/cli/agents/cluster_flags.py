@@ -15,7 +15,8 @@ from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.agent_config import agent_settings
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.placement import size_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.pacing import check_speed
 from swimnomad.tools.served.description import check_description, describe

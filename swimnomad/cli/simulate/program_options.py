@@ -16,7 +16,8 @@ lazy from swimnomad.scenario.files.programs import check_commands_allowed
 lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 lazy from swimnomad.scenario.spec.initial_conditions import AttachedCluster
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
-lazy from swimnomad.tools.sweep.grid import Grid, Setting
+lazy from swimnomad.tools.sweep.grid import Grid
+lazy from swimnomad.tools.sweep.settings import Setting
 
 binary_option = option(
     "--binary",

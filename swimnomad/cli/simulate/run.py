@@ -35,7 +35,8 @@ lazy from swimnomad.cli.simulate.report import open_page
 lazy from swimnomad.cli.simulate.report_directory import INDEX
 lazy from swimnomad.clusters.places.place import AttachOptions
 lazy from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
-lazy from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Setting
+lazy from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY
+lazy from swimnomad.tools.sweep.settings import Setting
 
 
 @click.command("run")

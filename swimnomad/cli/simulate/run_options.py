@@ -13,7 +13,7 @@ from swimnomad.scenario.spec.quantities import LARGE, SEED_MAX
 lazy from swimnomad.cli.common.output import echo_wrapped
 lazy from swimnomad.scenario.files.stand_ins import stand_in_notes
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
-lazy from swimnomad.tools.sweep.grid import Setting, parse_setting
+lazy from swimnomad.tools.sweep.settings import Setting, parse_setting
 
 SEEDS_MAX = 1_000_000
 

@@ -54,7 +54,7 @@ lazy from swimnomad.tools.report.recorder import Recorder
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.scenario.files.like import Likeness
-    from swimnomad.tools.sweep.grid import Setting
+    from swimnomad.tools.sweep.settings import Setting
 
 
 @dataclass

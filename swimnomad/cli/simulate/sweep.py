@@ -35,6 +35,7 @@ from swimnomad.cli.simulate.run_options import (
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import UsageError
+from swimnomad.tools.sweep.settings import SettingError
 lazy from swimnomad.cli.simulate.batch_progress import (
     SLOW_SECONDS,
     batch_progress,
@@ -49,10 +50,11 @@ lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.spec.units import write_duration
 lazy from swimnomad.tools.batch.harm import harms_in
 lazy from swimnomad.tools.engines import Engine, JobCrashed
-lazy from swimnomad.tools.sweep.grid import Setting, choose_grid
+lazy from swimnomad.tools.sweep.grid import choose_grid
 lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
 lazy from swimnomad.tools.sweep.limit.text import limit_table
 lazy from swimnomad.tools.sweep.limit.values import Range, parse_range
+lazy from swimnomad.tools.sweep.settings import Setting
 lazy from swimnomad.tools.sweep.store import RunStore
 lazy from swimnomad.tools.sweep.sweep import Sweep
 
@@ -253,12 +255,10 @@ def _blaming_limit(span: Range | None) -> Iterator[None]:
     """Name `--limit` in errors about its key. The grid treats that key as one more `--set`."""
     try:
         yield
-    except UsageError as error:
-        option_name, _, rest = str(error).partition(" ")
-        key = rest.partition(":")[0]
-        if span is None or option_name != "--set" or not span.key.startswith(key):
+    except SettingError as error:
+        if span is None or not error.key or not span.key.startswith(error.key):
             raise
-        raise UsageError(f"--limit {rest}") from None
+        raise UsageError(f"--limit {error.key}: {error.problem}") from None
 
 
 def _announce(index: Path | None, *, open_browser: bool) -> None:

@@ -22,8 +22,9 @@ from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import ProposalDone
 from swimnomad.scenario.backends.sim.operations import run_until
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import GOSSIP_PORT
 lazy from swimnomad.features.servers.sim.idle import IdleServers

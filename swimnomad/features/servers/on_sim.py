@@ -22,7 +22,8 @@ from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.cluster import CoreFactory, SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World

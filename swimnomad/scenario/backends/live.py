@@ -25,7 +25,8 @@ from swimnomad.scenario.backends.agents.kept_files import (
 )
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.agent_config import agent_settings
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.scenario import Scenario
 
 

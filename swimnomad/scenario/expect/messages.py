@@ -8,7 +8,7 @@ from typing import ClassVar
 from swimnomad.base.prose import listed, plural
 from swimnomad.base.suggestions import choices
 from swimnomad.protocol.cluster_events import QueueName
-from swimnomad.scenario.facts.deliveries import Losses, LossReason, NamedEvents, loss_text
+from swimnomad.scenario.facts.deliveries import Losses, LossReason, NamedEvents
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen
@@ -21,6 +21,7 @@ from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.requests import EventStep, QueryStep
+lazy from swimnomad.scenario.expect.lost_events import loss_text
 
 
 class ArrivalCheck(CheckKind):

@@ -1,8 +1,8 @@
 """Which node has received which user event, and why an event is missing.
 
 Serf identifies an event by its name, Lamport time and payload. The log of a real Serf agent has
-only the name, so its events are counted instead. A node is expected to get every event that was
-sent after its first start.
+only the name, so its events are counted instead; see `event_guesses.py`. A node is expected to get
+every event that was sent after its first start.
 """
 
 import math
@@ -10,14 +10,13 @@ from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cache, reduce
+from functools import cache, cached_property, reduce
 from itertools import compress
 from operator import sub
 from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import some_names
 from swimnomad.scenario.facts.messages import (
     EventSpread,
     EventTooOld,
@@ -29,14 +28,10 @@ from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.nodes import AllStarted, NodeTable, ProcessChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
+lazy from swimnomad.scenario.facts.event_guesses import Guesses
 lazy from swimnomad.scenario.facts.tally import Tally
 
 LossReason = Literal["too-old", "restart", "merged", "not-arrived", "unknown"]
-_REASONS: Mapping[LossReason, str] = {
-    "too-old": "newer events had filled Serf's event buffer of {buffer:,}",
-    "restart": "a node was down or restarted",
-    "merged": "Serf takes events with the same payload and Lamport time for one",
-}
 Losses = Mapping[str, Counter[LossReason]]
 """The number of events that nodes have missed, by node and reason."""
 Identity = tuple[int, bytes]
@@ -71,12 +66,11 @@ class NamedEvents:
     """The seconds that each arrival took, from the sending of its own event."""
     is_identified: bool = True
     """Whether every delivery came with the event's identity."""
-    too_old: dict[str, set[int]] = field(default_factory=dict)
-    """The Lamport times that each node which reports only names has discarded as too old."""
-    complete_at: dict[str, float] = field(default_factory=dict)
-    """When each such node last had all events that had been sent."""
-    further_senders: int = 0
-    """Senders beyond the first of each step whose events are not yet known to be distinct."""
+
+    @cached_property
+    def guesses(self) -> Guesses:
+        """What takes the place of the identities where they are missing."""
+        return Guesses()
 
     def count(self, since: float = float("-inf")) -> int:
         """Return how many events were sent at this time or later, by steps or by applications."""
@@ -145,7 +139,8 @@ class Deliveries:
             with_names_only = reduce(sub, events.receivers.values(), lacking)
             lacking -= with_names_only
             for node in with_names_only:
-                losses[node]["too-old"] = min(len(events.too_old.get(node, ())), unexplained[node])
+                discarded = len(events.guesses.too_old.get(node, ()))
+                losses[node]["too-old"] = min(discarded, unexplained[node])
                 unexplained[node] -= losses[node]["too-old"]
         for identity in events.origins:
             for node, reason in self._reasons(events, identity, lacking, buffer):
@@ -206,12 +201,12 @@ class Deliveries:
     def _on_sent(self, event: MessageSent) -> None:
         if event.kind == "event":
             self._append(self._events(event.name).sent, event.time)
-            self._events(event.name).further_senders += len(event.nodes[1:])
+            self._events(event.name).guesses.further_senders += len(event.nodes[1:])
 
     @on(EventTooOld)
     def _on_too_old(self, event: EventTooOld) -> None:
         if events := self.by_name.get(event.name):
-            events.too_old.setdefault(event.node, set()).add(event.ltime)
+            events.guesses.too_old.setdefault(event.node, set()).add(event.ltime)
 
     @on(MessageRefused, "news")
     def _on_refused(self, event: MessageRefused) -> None:
@@ -250,18 +245,16 @@ class Deliveries:
     def _on_unidentified(self, event: EventSpread) -> None:
         name, (node,), now = event.name, event.nodes, event.time
         events = self._events(name)
-        events.is_identified = False
+        guesses, events.is_identified = events.guesses, False
         self._note_reached(event)
         if events.sent and not self.missing(name, node):
-            if not events.further_senders:
-                return  # It is a replay, which must not make up for a later event that is lost.
-            events.further_senders -= 1
+            if not guesses.is_from_further_sender():
+                return
             self._append(events.sent, events.sent[-1])
-        # It may be any event since the node last had all, so assume the oldest.
-        oldest = bisect_left(events.sent, events.complete_at.get(node, self._first_starts[node]))
-        sent_at = events.sent[min(oldest, len(events.sent) - 1)] if events.sent else now
+        first_start = self._first_starts[node]
+        sent_at = guesses.sending_time(events.sent, node, first_start) if events.sent else now
         if self.missing(name, node) == 1:
-            events.complete_at[node] = now
+            guesses.complete_at[node] = now
         self._arrive(events, sent_at, event)
 
     def _note_reached(self, event: EventSpread) -> None:
@@ -297,20 +290,3 @@ class Deliveries:
 
 def _ltime_of(event: tuple[Identity, NamedEvents]) -> int:
     return event[0][0]
-
-
-def loss_text(name: str, sent: int, losses: Losses, buffer: int) -> str:
-    """Say which nodes have missed how many of the `sent` events with a name, and why."""
-    nodes, counts = some_names(list(losses)), [reasons.total() for reasons in losses.values()]
-    if sent == 1:
-        text = f"event {name} did not reach {nodes}"
-    else:
-        least, most = min(counts), max(counts)
-        amount = f"{least:,}" if least == most else f"{least:,} to {most:,}"
-        text = f"{nodes} missed {amount} of {sent:,} {name} events"
-    reasons = sum(losses.values(), Counter[LossReason]())
-    known = [_REASONS[reason] for reason, _ in reasons.most_common() if reason in _REASONS]
-    if not known:
-        return text
-    because = "because" if len(known) == len(reasons) else "partly because"
-    return f"{text}, {because} {' or '.join(known).format(buffer=buffer)}"

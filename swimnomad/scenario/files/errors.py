@@ -11,14 +11,15 @@ ERRORS_MAX = 20
 
 
 class FileError(NamedTuple):
-    """One error in a file. `problem` starts with the key of the invalid value."""
+    """One error in a file. `key` is the dotted name of the invalid value."""
 
     source: str
     line: int
-    problem: str
+    key: str
+    text: str
 
     def __str__(self) -> str:
-        return f"{self.source}:{self.line}: {self.problem}"
+        return f"{self.source}:{self.line}: {self.key}: {self.text}"
 
 
 class InvalidFile(ConfigError):

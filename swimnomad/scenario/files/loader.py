@@ -26,9 +26,11 @@ from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.aliases import with_role_names
 from swimnomad.scenario.files.cluster_section import read_cluster
+from swimnomad.scenario.files.document import show
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.programs import names_programs
-from swimnomad.scenario.files.reading import Reader, parse_or, show
+from swimnomad.scenario.files.reading import Reader
+from swimnomad.scenario.files.scalars import parse_or
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -183,8 +185,11 @@ def _in_one_line() -> Iterator[None]:
         # The parser's message for a control character has its position on a second line.
         raise ConfigError(error.problem.splitlines()[0]) from None
     except InvalidFile as error:
-        # The key of the top level is empty, which leaves a separator at the start.
-        texts = (one.problem.lstrip(".: ") for one in error.errors)
+        # The key of the top level is empty, so those below it start with a dot.
+        texts = (
+            f"{one.key.removeprefix('.')}: {one.text}" if one.key else one.text
+            for one in error.errors
+        )
         raise ConfigError("; ".join(texts)) from None
 
 

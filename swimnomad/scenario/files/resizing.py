@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.aliases import role_names
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.placement import size_of
 from swimnomad.scenario.spec.quantities import Nodes, Targets
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.scenario import Scenario

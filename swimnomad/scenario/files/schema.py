@@ -19,7 +19,7 @@ from swimnomad.base.values import Value
 from swimnomad.products.catalog import BUILT_IN, BY_NAME, PRODUCTS
 from swimnomad.products.program import Program
 from swimnomad.scenario.expect import CHECKS, conditions
-from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
+from swimnomad.scenario.files.link_values import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.files.validate_form import accepts_true
 from swimnomad.scenario.spec.cluster import cluster_fields
 from swimnomad.scenario.spec.initial_conditions import Adaptation

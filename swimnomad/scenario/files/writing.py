@@ -17,7 +17,7 @@ from swimnomad.base.faults import Bandwidth
 from swimnomad.base.latency import Latency
 from swimnomad.base.values import Value
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.reading import LATENCIES, QUANTILES
+from swimnomad.scenario.files.link_values import LATENCIES, QUANTILES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.messages import EventDeliveredCheck
-from swimnomad.scenario.facts.deliveries import LossReason, loss_text
+from swimnomad.scenario.facts.deliveries import LossReason
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.tags import TagChange
 from swimnomad.scenario.results.executed import ObservedRun
@@ -16,6 +16,7 @@ from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
+lazy from swimnomad.scenario.expect.lost_events import loss_text
 
 NAMES_MAX = 3
 """Maximum number of event and query names that a summary describes."""

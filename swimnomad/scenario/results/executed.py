@@ -20,8 +20,9 @@ from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.placement import size_of
 from swimnomad.scenario.spec.settings import changed_settings
 from swimnomad.scenario.spec.units import show_seconds, write_share
 from swimnomad.scenario.steps.base.scenario import Scenario

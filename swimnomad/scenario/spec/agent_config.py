@@ -12,7 +12,8 @@ from swimnomad.products.agent_settings import (
 )
 from swimnomad.products.syntax import plain
 from swimnomad.protocol.gossip_keys import encode_key
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.settings import agent_keys
 
 

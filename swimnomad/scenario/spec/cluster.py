@@ -1,8 +1,6 @@
 """The cluster of a scenario, and the settings of its nodes. Durations are in seconds."""
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 from itertools import cycle
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self
@@ -20,6 +18,14 @@ from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings
 from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.spec.features import declared, feature_of
+from swimnomad.scenario.spec.node_settings import NodeSettings
+from swimnomad.scenario.spec.placement import (
+    assignment_of,
+    places_of,
+    selected,
+    selected_in_order,
+    size_of,
+)
 from swimnomad.scenario.spec.problem import NO_KEY, changed_keys, fields_of
 from swimnomad.scenario.spec.quantities import (
     Duration,
@@ -32,11 +38,10 @@ from swimnomad.scenario.spec.quantities import (
     Targets,
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
-from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.protocol.gossip_keys import decode_key
-lazy from swimnomad.scenario.spec.groups import Assignment, Wanted, assign
+lazy from swimnomad.scenario.spec.groups import Assignment
 
 DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
@@ -46,28 +51,6 @@ COORDINATE_BYTES = 129
 """Bytes that Serf's network coordinate adds to an ack."""
 FIRST_KEY = bytes(range(32))
 """The gossip key of an encrypted cluster, unless its scenario names another."""
-
-
-class NodeSettings(Value, frozen=True, kw_only=True):
-    """Everything that a node is configured with at one of its starts."""
-
-    values: Mapping[str, Any]
-    """Every setting of `AGENT_TYPES`, and the gossip settings that replace the profile's."""
-    key: bytes = b""
-    """The gossip key, if any. If it is unchanged at a restart, a stored keyring is used."""
-    label: str = ""
-    program: Program = OWN_AGENT
-    is_server: bool = False
-    """Whether the node runs Raft."""
-    joins: bool = True
-    """Whether it is given the addresses of other nodes to join."""
-    group: str = ""
-    """The entry of `cluster.groups` that has its further tags and its CPU limit, if any."""
-
-    @property
-    def gossip(self) -> dict[str, object]:
-        """The gossip settings that replace the profile's."""
-        return {name: value for name, value in self.values.items() if name not in AGENT_TYPES}
 
 
 class NodeGroup(Value, frozen=True):
@@ -290,7 +273,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             return True
         if name in self._places or isinstance(selection, int):
             groups = tuple((self.zones or self.by_region).items())
-            return name in _selected(groups, selection, bool(self.zones))
+            return name in selected(groups, selection, bool(self.zones))
         return any(matching(one, (name,)) for one in selection)
 
     @property
@@ -364,7 +347,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     def group_assignment(self) -> Assignment:
         """The `node_groups`, and why a group could not get its nodes."""
         wanted = tuple((name, group.nodes, group.zones) for name, group in self.groups.items())
-        return _assignment(tuple((self.zones or self.by_region).items()), wanted)
+        return assignment_of(tuple((self.zones or self.by_region).items()), wanted)
 
     def group_named(self, name: str) -> NodeGroup:
         """Return an entry of `groups`, or a group without a configuration for an empty name."""
@@ -415,7 +398,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def node_regions(self) -> dict[str, str]:
         """The region of each node, in boot order."""
-        return _node_regions(tuple(self.by_region.items())).copy()
+        return places_of(tuple(self.by_region.items())).copy()
 
     @property
     def node_places(self) -> NodePlaces:
@@ -438,14 +421,14 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     @property
     def _places(self) -> Mapping[str, str]:
-        return _node_regions(tuple((self.zones or self.by_region).items()))
+        return places_of(tuple((self.zones or self.by_region).items()))
 
     @property
     def server_names(self) -> tuple[str, ...]:
         """The initial nodes that run Raft, in boot order."""
         if not self.raft:
             return ()
-        return _servers(
+        return selected_in_order(
             tuple((self.zones or self.by_region).items()), self.servers, bool(self.zones)
         )
 
@@ -544,52 +527,3 @@ def cluster_sections() -> list[type[ScenarioCluster | ClusterKeys]]:
 def cluster_fields() -> dict[str, FieldInfo]:
     """Return the field for each key of `cluster`; see `cluster_sections`."""
     return {key: one for kind in cluster_sections() for key, one in fields_of(kind).items()}
-
-
-def size_of(nodes: Nodes) -> int:
-    """Return the number of nodes, given as a count or as names."""
-    return nodes if isinstance(nodes, int) else len(nodes)
-
-
-@lru_cache(maxsize=2)  # a million names take half a second, and are asked for several times
-def _node_regions(groups: tuple[tuple[str, Nodes], ...]) -> dict[str, str]:
-    """Return the place of each node, given the nodes of each zone or region. Do not change it."""
-    numbered = node_names({region: its if isinstance(its, int) else 0 for region, its in groups})
-    if all(isinstance(nodes, int) for _, nodes in groups):
-        return numbered
-    found: dict[str, str] = {}
-    for region, nodes in groups:
-        names = [name for name, its in numbered.items() if its == region]
-        found.update(dict.fromkeys(names if isinstance(nodes, int) else nodes, region))
-    return found
-
-
-@lru_cache(maxsize=2)
-def _servers(
-    groups: tuple[tuple[str, Nodes], ...], servers: Selection, are_zones: bool
-) -> tuple[str, ...]:
-    places = _node_regions(groups)
-    if not isinstance(servers, int):
-        chosen = {name for one in servers or ("*",) for name in matching(one, places, places)}
-        return tuple(name for name in places if name in chosen)
-    ranks: dict[str, int] = {}
-    counts: Counter[str] = Counter()
-    for name, place in places.items():
-        ranks[name] = counts[place]
-        counts[place] += 1
-    if are_zones:  # The first node of each zone, then the second, and so on.
-        chosen = set(sorted(places, key=ranks.__getitem__)[:servers])
-        return tuple(name for name in places if name in chosen)
-    return tuple(name for name in places if ranks[name] < servers)
-
-
-@lru_cache(maxsize=2)
-def _assignment(sizes: tuple[tuple[str, Nodes], ...], wanted: Wanted) -> Assignment:
-    return assign(_node_regions(sizes), wanted)
-
-
-@lru_cache(maxsize=4)
-def _selected(
-    groups: tuple[tuple[str, Nodes], ...], selection: Selection, are_zones: bool
-) -> frozenset[str]:
-    return frozenset(_servers(groups, selection, are_zones))

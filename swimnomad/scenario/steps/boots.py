@@ -14,7 +14,8 @@ from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.facts.faults import RestartFinished
 from swimnomad.scenario.facts.nodes import NodeMoving
 from swimnomad.scenario.spec.capabilities import refusal, supports
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings, Target
 from swimnomad.scenario.spec.settings import setting_texts

@@ -16,8 +16,7 @@ from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook, Requirement
 from swimnomad.scenario.steps.base.survey import Survey
-from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN
-from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
+from swimnomad.sim.clock import DRIFT_INTERVAL_MIN, DRIFT_MAX, JUMP_MAX, RATE_MAX, RATE_MIN
 
 _ANY_DELAY = Latency("uniform", 0.0, 1.0)
 

@@ -8,7 +8,7 @@ import numpy as np
 
 from swimnomad.sim.model.arrays import Ints, where
 from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.loops import kinds, layout
 from swimnomad.sim.model.loops.holdings import update_of
 from swimnomad.sim.model.loops.updates import schedule_tick
 
@@ -22,7 +22,7 @@ class ModelApplication:
         self._ring_members: list[int] = []
         self._ring_keys: list[int] = []
         if not self._settings.has_serf:
-            cluster.command(layout.OPEN_UPDATES, [0])
+            cluster.command(kinds.OPEN_UPDATES, [0])
 
     def set_delay_bins(self, bins: Sequence[float]) -> None:
         """Set the ascending values to which the delays of deliveries are rounded up."""
@@ -49,7 +49,7 @@ class ModelApplication:
     ) -> None:
         """Send an update. On Serf, `size` and `savings` are as in `ModelCluster.send_event`."""
         self._state.update_stream, self._state.event_savings[:] = stream, savings
-        self._cluster.command(layout.SEND_UPDATE, [member], size, key)
+        self._cluster.command(kinds.SEND_UPDATE, [member], size, key)
 
     def set_state_factor(self, factor: float) -> None:
         """Set the factor by which compression changes the size of the updates in a push/pull."""
@@ -81,7 +81,7 @@ class ModelApplication:
         """Make each member join all seeds at this interval. Running ones get a random phase."""
         self._settings.rejoin_interval = interval
         for member in range(self._state.count):
-            schedule_tick(self._tables.pool, member, layout.REJOIN_SEEDS, rng.random() * interval)
+            schedule_tick(self._tables.pool, member, kinds.REJOIN_SEEDS, rng.random() * interval)
             self._tables.reserve_events()
 
     def set_seed(self, member: int, *, is_seed: bool) -> None:
@@ -114,7 +114,7 @@ class ModelApplication:
         tables["newest"][keys] = tables.held[: state.count, keys] = values
         tables["carriers"]["held_bytes"][: state.count] = count * settings.entry_bytes
         for place, phase in zip(order.tolist(), phases.tolist(), strict=True):
-            schedule_tick(pool, self._ring_members[place], layout.HEARTBEAT, phase)
+            schedule_tick(pool, self._ring_members[place], kinds.HEARTBEAT, phase)
             tables.reserve_events()
 
     def ring_entries(self, observers: Ints) -> tuple[Ints, Ints]:

@@ -18,7 +18,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.sim.model.arrays import Ints, Mask, Records
 from swimnomad.sim.model.compiler import compiled_loops
 from swimnomad.sim.model.lists import ModelLists
-from swimnomad.sim.model.loops import dispatch, layout
+from swimnomad.sim.model.loops import dispatch, kinds, layout
 from swimnomad.sim.model.loops.lifecycle import FIRST_RANK
 from swimnomad.sim.model.loops.schedule import MULTIPLIER, WORD, schedule, wake_ticker
 from swimnomad.sim.model.loops.views import rules_for, tuning_of
@@ -152,7 +152,7 @@ class ModelCluster:
         """Start a stopped member or the next new one, which joins each of `seeds` in turn."""
         its = self.tables.pool.members[member]
         its.seeds[: len(seeds)], its.seed_count = seeds, len(seeds)
-        self.command(layout.START, [member], snapshot)
+        self.command(kinds.START, [member], snapshot)
 
     def tune(self, members: Sequence[int], config: SerfConfig) -> None:
         """Give other settings to members that are stopped, or that have not run yet.
@@ -171,7 +171,7 @@ class ModelCluster:
             self.tables.reserve()
         self.members["tuning"][members] = self.tunings.index(config)
         peers = self.tables.pool.peers
-        self.command(layout.RETUNE, (one for one in members if peers[one].life != layout.STOPPED))
+        self.command(kinds.RETUNE, (one for one in members if peers[one].life != layout.STOPPED))
 
     def tuning_of(self, member: int) -> layout.Tuning:
         """Return the settings of a member."""
@@ -187,18 +187,18 @@ class ModelCluster:
         its = self.tables.pool.throttles[member]
         self.network.store_delay(delay, its.delay)
         its.quota = 0.0
-        self.command(layout.STARVE, [member])
+        self.command(kinds.STARVE, [member])
 
     def limit_cpu(self, member: int, quota: float, period: float) -> None:
         """Limit a member to `quota` CPU seconds in each `period`, until `feed`."""
         self.feed(member)
         its = self.tables.pool.throttles[member]
         its.quota, its.period = quota, period
-        self.command(layout.STARVE, [member])
+        self.command(kinds.STARVE, [member])
 
     def feed(self, member: int) -> None:
         """End a member's starvation or CPU limit, and let it handle all that has waited."""
-        self.command(layout.FEED, [member])
+        self.command(kinds.FEED, [member])
 
     def has_queued(self, member: int, kind: int, subject: int) -> bool:
         """Return whether a member has a message of one type about a subject in its queues."""
@@ -208,19 +208,19 @@ class ModelCluster:
 
     def kill(self, members: Iterable[int]) -> None:
         """Stop the processes of members at once."""
-        self.command(layout.STOP, members)
+        self.command(kinds.STOP, members)
 
     def pause(self, members: Iterable[int]) -> None:
         """Pause running members, deferring their timers and queueing their input."""
-        self.command(layout.PAUSE, members)
+        self.command(kinds.PAUSE, members)
 
     def resume(self, members: Iterable[int]) -> None:
         """Resume paused members."""
-        self.command(layout.RESUME, members)
+        self.command(kinds.RESUME, members)
 
     def leave(self, members: Iterable[int]) -> None:
         """Start the graceful leave of members. They keep running until they are killed."""
-        self.command(layout.LEAVE, members)
+        self.command(kinds.LEAVE, members)
 
     def have_left(self, members: Ints | int) -> Mask:
         """Return which of some members have finished their leave."""
@@ -235,7 +235,7 @@ class ModelCluster:
         `savings` are the bytes that compression saves if it is alone, and if it follows others.
         """
         self.state.event_savings[:] = savings
-        self.command(layout.SEND_EVENT, [member], size, number)
+        self.command(kinds.SEND_EVENT, [member], size, number)
 
     def count_members(self, zones: Ints) -> None:
         """Count the traffic of each member from now on, in the table `sent_by`."""
@@ -272,8 +272,8 @@ class ModelCluster:
         if count:
             self._converge(count, rng)
         tables.reserve(subjects=1)
-        schedule(pool, 0.0, layout.SWEEP, 0)
-        self.command(layout.CONVERGE, [0])
+        schedule(pool, 0.0, kinds.SWEEP, 0)
+        self.command(kinds.CONVERGE, [0])
 
     def _converge(self, count: int, rng: np.random.Generator) -> None:
         self.state.count = self.state.live = self.state.settled_live = count

@@ -11,14 +11,14 @@ from swimnomad.sim.gossip_rest import Activity, Differences, GossipPart, removal
 from swimnomad.sim.model.arrays import Ints, Mask, Records, where
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.lists import blocks
-from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.loops import kinds, layout
 from swimnomad.sim.rest import LONG_WAIT, Calm, Unrest
 
 _ROUTINE = (
-    *(layout.ALARM, layout.SWEEP, layout.REVISIT, layout.HEARTBEAT, layout.REJOIN_SEEDS),
-    *(layout.OWN_GOSSIP_TICK, layout.OWN_PROBE_TICK, layout.RELAY_ACK, layout.RELAY_NACK),
+    *(kinds.ALARM, kinds.SWEEP, kinds.REVISIT, kinds.HEARTBEAT, kinds.REJOIN_SEEDS),
+    *(kinds.OWN_GOSSIP_TICK, kinds.OWN_PROBE_TICK, kinds.RELAY_ACK, kinds.RELAY_NACK),
     # These stay in the heap when they are obsolete, so their rounds and views are read instead.
-    *(layout.PROBE_TIMEOUT, layout.PROBE_DEADLINE, layout.SUSPICION_TIMEOUT),
+    *(kinds.PROBE_TIMEOUT, kinds.PROBE_DEADLINE, kinds.SUSPICION_TIMEOUT),
 )
 """The timers that need no wait."""
 _LIVE = 1 << layout.LISTED_ALIVE | 1 << layout.LISTED_LEAVING
@@ -75,7 +75,7 @@ class ModelGossip(GossipPart):
             activity.health += int(members["health"][unhealthy[self._has_peers(unhealthy)]].sum())
             activity.joining += self._joining(side, is_inside)
             # A connection across a partition is retried in vain.
-            is_futile = (timers["kind"] == layout.SYN_AGAIN) & ~is_inside[timers["target"]]
+            is_futile = (timers["kind"] == kinds.SYN_AGAIN) & ~is_inside[timers["target"]]
             times = timers["deadline"][is_inside[timers["member"]] & ~is_futile]
             rounds = members["round"]["deadline"][side[members["is_probing"][side]]]
             activity.next_timer = min(activity.next_timer, *times, *rounds[:1], math.inf)
@@ -93,7 +93,7 @@ class ModelGossip(GossipPart):
         """Return the messages that members can send. The heartbeats of a ring are routine."""
         senders = members[self._has_peers(members)]
         lanes = self._members["lanes"]["length"][senders]
-        queued = lanes[:, : layout.USER_EVENT if self._settings.heartbeat_period else None].sum()
+        queued = lanes[:, : kinds.USER_EVENT if self._settings.heartbeat_period else None].sum()
         return int(queued + self._members["backlog"]["depth"][senders].sum())
 
     def _joining(self, side: Ints, is_inside: Mask) -> int:
@@ -118,7 +118,7 @@ class ModelGossip(GossipPart):
             numbers = events["next"][numbers]
             times, numbers = times[numbers != layout.NO_EVENT], numbers[numbers != layout.NO_EVENT]
         timers: Records = np.concatenate(found)
-        timers["target"][timers["kind"] != layout.SYN_AGAIN] = 0
+        timers["target"][timers["kind"] != kinds.SYN_AGAIN] = 0
         return timers
 
     # --- the member lists -------------------------------------------------------------------------

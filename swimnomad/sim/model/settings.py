@@ -21,8 +21,8 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
 from swimnomad.protocol.wire.frames import StreamSettings
+from swimnomad.sim.model.loops.kinds import ALIVE_MESSAGE
 from swimnomad.sim.model.loops.layout import (
-    ALIVE_MESSAGE,
     BROADCASTS,
     GOSSIP_TICKER,
     PROBE_TICKER,

@@ -10,7 +10,8 @@ from typing import Any, cast
 import numpy as np
 
 from swimnomad.sim.model.arrays import Ints, Records
-from swimnomad.sim.model.loops.layout import ACCUSATION, BLOCK_SLOTS, FLIGHTS, MESSAGE_TYPES, Pool
+from swimnomad.sim.model.loops.kinds import MESSAGE_TYPES, is_claim
+from swimnomad.sim.model.loops.layout import BLOCK_SLOTS, FLIGHTS, Pool
 from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.schedule import LOG_ROWS
 from swimnomad.sim.model.memory import release, zeros
@@ -205,7 +206,7 @@ class Tables:
 
     def _reserve_entries(self, kind: int, subjects: int) -> None:
         state, space = self._state, self._state.entry_space[kind]
-        if kind <= ACCUSATION:  # One push/pull can queue a claim about every subject.
+        if is_claim(kind):  # One push/pull can queue a claim about every subject.
             size, space.mark = int(state.slots / (1 - HOLES)), state.slots
         elif (wanted := max(space.most_used, subjects)) > space.mark or not space.size:
             space.mark = max(wanted, self._grown(space.mark))

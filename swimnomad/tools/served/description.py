@@ -20,8 +20,9 @@ from swimnomad.scenario.files.loader import load_nodes, read_tree
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.placement import size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.validate_cluster import size_problems

@@ -12,8 +12,8 @@ from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.epidemic import CURVES_MAX
 from swimnomad.tools.report.markup import tag
-from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.outcomes import Combination
+from swimnomad.tools.sweep.settings import Setting
 
 MAPS_MAX = 12
 """Maximum number of heat maps per measure. The table still lists every combination."""

@@ -38,7 +38,8 @@ from swimnomad.tools.batch.runs_summary import describe_skipping
 from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
 from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
 from swimnomad.tools.sweep.conclusion import Variant, conclusion
-from swimnomad.tools.sweep.grid import Grid, Setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import Setting
 
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""

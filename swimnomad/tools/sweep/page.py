@@ -13,8 +13,8 @@ from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
 from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.sweep.charts import BARS_LEGEND, MAPS_MAX, Picture, draw
-from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
+from swimnomad.tools.sweep.settings import Setting
 from swimnomad.tools.sweep.tradeoff import sweep_style, tradeoff_chart
 
 ROWS_MAX = 2_000

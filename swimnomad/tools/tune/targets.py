@@ -28,8 +28,9 @@ from swimnomad.scenario.files.masking import without_keys
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.real_programs import for_simulator
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec, StallSpec
+from swimnomad.scenario.spec.placement import size_of
 from swimnomad.scenario.spec.quantities import LARGE, Nodes, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems

@@ -11,7 +11,8 @@ from swimnomad.scenario.files.shipped import find_scenario, library_folder, scen
 from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.initial_conditions import JOINS_SKIPPED
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 from tests.cli.cli_support import CommandLine
 
 NAMES = [name for name in scenario_names() if "/" not in name]

@@ -6,7 +6,8 @@ import pytest
 
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.tools.sweep.grid import Grid, Setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import Setting
 
 
 @pytest.fixture

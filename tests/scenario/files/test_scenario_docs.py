@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from swimnomad.scenario.expect import CHECKS, conditions
+from swimnomad.scenario.files.link_values import LATENCIES, TRACES
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.files.reading import LATENCIES, TRACES
 from swimnomad.scenario.files.reference import with_tables
 from swimnomad.scenario.files.validate_form import EXPECT_KEYS, STEP_KEYS, TOP_KEYS
 from swimnomad.scenario.files.writing import to_yaml

@@ -11,7 +11,8 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 
 
 def errors_of(text):

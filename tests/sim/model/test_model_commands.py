@@ -9,7 +9,8 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import PoolLine
-from swimnomad.tools.sweep.grid import choose_grid, parse_setting
+from swimnomad.tools.sweep.grid import choose_grid
+from swimnomad.tools.sweep.settings import parse_setting
 from swimnomad.tools.tune.causes import FalsePositiveCause, stall_causes
 from swimnomad.tools.tune.simulation import run_trial
 from swimnomad.tools.tune.targets import read_targets

@@ -12,6 +12,7 @@ from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, jud
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from swimnomad.sim.model.loops import (
     backlogs,
+    kinds,
     layout,
     network,
     news,
@@ -53,9 +54,9 @@ def test_packets_are_filled_like_the_real_queues(packet_bytes) -> None:
     cluster, rng = tracking(30, packet_bytes_max=packet_bytes), random.Random(packet_bytes)
     pool, claims, intents = cluster.tables.pool, *(TransmitLimitedQueue(4, 999) for _ in range(2))
     for turn in range(1, 300):
-        slot, kind = rng.randrange(30), rng.randrange(layout.USER_EVENT)
+        slot, kind = rng.randrange(30), rng.randrange(kinds.USER_EVENT)
         message = bytes([kind, slot]).ljust(int(pool.settings.message_bytes[kind]) - 2)
-        if kind <= layout.ACCUSATION:
+        if kind <= kinds.ACCUSATION:
             claims.queue(message, name=str(slot))
             broadcast(pool, 0, slot, kind, 0)
         else:
@@ -108,11 +109,11 @@ def test_events_are_taken_in_order_of_time_and_then_of_scheduling() -> None:
     def take():
         return schedule.take_event(pool, schedule.next_heap(pool))
 
-    assert take().kind == layout.SWEEP
-    schedule.schedule(pool, 99.0, layout.SWEEP, 0)
+    assert take().kind == kinds.SWEEP
+    schedule.schedule(pool, 99.0, kinds.SWEEP, 0)
     events = [(rng.randrange(8), number) for number in range(200)]
     for time, number in events:
-        schedule.schedule(pool, time, rng.choice([layout.ACK, layout.ALARM]), 0).value = number
+        schedule.schedule(pool, time, rng.choice([kinds.ACK, kinds.ALARM]), 0).value = number
     assert [take().value for _ in events] == [one for _, one in sorted(events)]
 
 

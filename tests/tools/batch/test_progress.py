@@ -11,7 +11,8 @@ import pytest
 from swimnomad.cli.simulate import batch_progress as module
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.forecast import Forecast, speed_hints
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 from swimnomad.tools.sweep.sweep import Sweep
 from tests.cli.cli_support import CommandLine
 

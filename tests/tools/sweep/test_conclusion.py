@@ -13,9 +13,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
 from swimnomad.tools.sweep.outcomes import Outcomes, summary_rows
 from swimnomad.tools.sweep.page import sweep_page
+from swimnomad.tools.sweep.settings import parse_setting
 from swimnomad.tools.sweep.tradeoff import tradeoff_chart
 from tests.cli.cli_support import CommandLine
 from tests.figures import with_fields

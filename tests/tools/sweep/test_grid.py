@@ -8,7 +8,8 @@ import pytest
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
+from swimnomad.tools.sweep.settings import parse_setting
 
 TEXT = """\
 cluster: {nodes: 3, start: converged}

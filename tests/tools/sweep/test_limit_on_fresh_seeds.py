@@ -5,10 +5,11 @@ from time import process_time
 import pytest
 
 from swimnomad.tools.engines.local import SerialEngine
-from swimnomad.tools.sweep.grid import Grid, Setting
+from swimnomad.tools.sweep.grid import Grid
 from swimnomad.tools.sweep.limit.runs import LimitSweep
 from swimnomad.tools.sweep.limit.text import limit_table
 from swimnomad.tools.sweep.limit.values import parse_range
+from swimnomad.tools.sweep.settings import Setting
 from swimnomad.tools.sweep.sweep import Sweep
 
 SEEDS = range(1, 10_001)

@@ -6,9 +6,10 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.sweep.charts import MAPS_MAX
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid
 from swimnomad.tools.sweep.outcomes import Outcomes
 from swimnomad.tools.sweep.page import sweep_page
+from swimnomad.tools.sweep.settings import parse_setting
 from tests.cli.cli_support import CommandLine
 from tests.tools.report.page_reader import PageReader
 from tests.tools.report.results import result

@@ -32,7 +32,8 @@ from swimnomad.protocol.raft.lanes import (
 from swimnomad.protocol.raft.log import ENTRY_OVERHEAD_BYTES
 from swimnomad.protocol.raft.messages import AppendEntries, Request
 from swimnomad.protocol.swim.inputs import StreamOpened, StreamReceived
-from swimnomad.sim.host import BACKLOG_MAX, Host
+from swimnomad.sim.host import Host
+from swimnomad.sim.inbox import BACKLOG_MAX
 from swimnomad.sim.network import Network
 from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 

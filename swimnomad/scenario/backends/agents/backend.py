@@ -29,8 +29,9 @@ from swimnomad.scenario.backends.shared.junk import junk
 from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
 from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.sim.rest import Part
 

@@ -12,7 +12,8 @@ from typing import Protocol
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.roster import Roster
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 
 
 class FaultInjector(Protocol):

@@ -42,8 +42,9 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.spec.capabilities import ATTACHED
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import HealStep
 

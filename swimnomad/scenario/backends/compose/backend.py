@@ -45,7 +45,8 @@ from swimnomad.scenario.backends.compose.project import (
     with_seeds,
 )
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 
 READY_TIMEOUT = 120.0
 """Seconds to wait for all agents to see each other."""

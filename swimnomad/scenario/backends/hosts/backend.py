@@ -41,8 +41,9 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.user_errors import AppError, AppFailed
 from swimnomad.scenario.files.programs import programs_of, requirements_of
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.links import needs_carrier
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import all_steps

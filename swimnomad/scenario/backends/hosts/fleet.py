@@ -33,7 +33,8 @@ from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.files.programs import programs_of, requirements_of
 from swimnomad.scenario.files.real_programs import may_leave
 from swimnomad.scenario.spec.agent_config import agent_settings
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import all_steps

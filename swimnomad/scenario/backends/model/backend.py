@@ -28,8 +28,9 @@ from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.nodes import NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.storms import skips_joins, storm_of
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.scenario.steps.base.links import LinkRule

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from swimnomad.errors import OperationError
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.loops import kinds
 
 POLLS_PER_GOSSIP = 10
 """How often a request is looked at in each gossip interval."""
@@ -29,12 +29,12 @@ class ModelRequests:
         carriers = cluster.tables["carriers"]
         carriers["was_answered"][members] = False
         for seed in self._nodes.numbers_of(seeds).tolist():
-            cluster.command(layout.JOIN, members.tolist(), target=seed)
+            cluster.command(kinds.JOIN, members.tolist(), target=seed)
             while (end := float(carriers["join_ends"][members].max())) > cluster.now:
                 await self._wait_until(min(end, cluster.now + self._poll))
         was_answered = carriers["was_answered"][members]
         if cluster.tables.pool.settings.has_serf:
-            cluster.command(layout.ANNOUNCE_JOIN, members[was_answered].tolist())
+            cluster.command(kinds.ANNOUNCE_JOIN, members[was_answered].tolist())
         if not was_answered.all():
             text = f"{names[was_answered.argmin()]} could not join: no address answered"
             raise OperationError(text, may_have_happened=False)
@@ -42,14 +42,14 @@ class ModelRequests:
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         """Let the node `by` broadcast a leave intent for another node."""
         member, subject = self._nodes.number_of(by), self._nodes.number_of(name)
-        self._cluster.command(layout.FORCE_LEAVE, [member], int(prune), subject)
-        await self._wait_until_sent(f"force-leave at {by}", member, layout.LEAVE_INTENT, subject)
+        self._cluster.command(kinds.FORCE_LEAVE, [member], int(prune), subject)
+        await self._wait_until_sent(f"force-leave at {by}", member, kinds.LEAVE_INTENT, subject)
 
     async def set_tags(self, name: str) -> None:
         """Let a node broadcast that it is alive, with a new incarnation."""
         member = self._nodes.number_of(name)
-        self._cluster.command(layout.SET_TAGS, [member])
-        await self._wait_until_sent(f"tags at {name}", member, layout.ALIVE_MESSAGE, member)
+        self._cluster.command(kinds.SET_TAGS, [member])
+        await self._wait_until_sent(f"tags at {name}", member, kinds.ALIVE_MESSAGE, member)
 
     async def _wait_until_sent(self, request: str, member: int, kind: int, subject: int) -> None:
         """Wait until a member has sent its message about a subject often enough."""

@@ -33,9 +33,10 @@ from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.features import declared
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
@@ -54,6 +55,7 @@ lazy from swimnomad.scenario.backends.sim.rejoins import Rejoins
 lazy from swimnomad.scenario.backends.sim.twins import Twins
 lazy from swimnomad.scenario.backends.sim.watch import SimWatch
 lazy from swimnomad.scenario.running.repeatability import Trace
+lazy from swimnomad.sim import host_faults
 lazy from swimnomad.sim.excess import Excess
 lazy from swimnomad.sim.idle import IdleSkipper, LateSleepers
 lazy from swimnomad.sim.idle_traffic import IdleLoad
@@ -414,12 +416,12 @@ class SimBackend(Backend):
 
     async def starve(self, name: str, delay: Latency) -> None:
         """Delay a node's processing of its input."""
-        self.cluster.host(name).starve(delay)
+        host_faults.starve(self.cluster.host(name), delay)
 
     async def limit_cpu(self, name: str, share: float) -> None:
         """Throttle a node with the quota and period that a cgroup would use."""
         quota, period = quota_of(share)
-        self.cluster.host(name).limit_cpu(quota / 1e6, period / 1e6)
+        host_faults.limit_cpu(self.cluster.host(name), quota / 1e6, period / 1e6)
 
     async def feed(self, name: str) -> None:
         """End a node's starvation or CPU limit."""
@@ -431,11 +433,11 @@ class SimBackend(Backend):
         """Apply a jump, rate or drift to a node's clock."""
         host = self.cluster.host(name)
         if jump:
-            host.jump_clock(jump)
+            host_faults.jump_clock(host, jump)
         if rate is not None:
-            host.set_clock_rate(rate)
+            host_faults.set_clock_rate(host, rate)
         elif drift:
-            host.drift_clock(drift, every)
+            host_faults.drift_clock(host, drift, every)
 
     async def start_twin(self, name: str, join: Sequence[str]) -> None:
         """Boot a second node with the same name at a different address."""

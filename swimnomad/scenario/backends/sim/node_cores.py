@@ -19,7 +19,8 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.payloads import core_settings, long_name, metadata_of, update_rules
 from swimnomad.scenario.spec.settings import USUAL, TunedAgent, in_go_order
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings

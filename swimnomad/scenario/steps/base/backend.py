@@ -16,8 +16,9 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.rest import Part
 lazy from swimnomad.scenario.steps.base.links import LinkRule
 lazy from swimnomad.sim.excess import Excess

@@ -15,7 +15,8 @@ from swimnomad.scenario.facts.nodes import CpuLimited, LabelChanged, NodeAdded, 
 from swimnomad.scenario.facts.steps import NothingDone, RoundDone
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity

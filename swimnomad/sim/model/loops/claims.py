@@ -1,13 +1,16 @@
 """Applies alive, suspect and dead messages, following `protocol/swim/membership.py`."""
 
-from swimnomad.sim.model.loops.layout import (
+from swimnomad.sim.model.loops.kinds import (
     ACCUSATION,
-    ALIVE,
     ALIVE_MESSAGE,
+    LEAVE_INTENT,
+    SUSPICION_TIMEOUT,
+)
+from swimnomad.sim.model.loops.layout import (
+    ALIVE,
     BLOCK_SLOTS,
     DEAD,
     HEALTH_CHANGED,
-    LEAVE_INTENT,
     LEFT,
     LISTED_ALIVE,
     LISTED_FAILED,
@@ -19,7 +22,6 @@ from swimnomad.sim.model.loops.layout import (
     STATE,
     STATE_BITS,
     SUSPECT,
-    SUSPICION_TIMEOUT,
     SUSPICION_TIMER,
     Cell,
     Pool,

@@ -11,70 +11,74 @@ from swimnomad.sim.model.loops import (
 )
 from swimnomad.sim.model.loops.claims import apply_claim, expire_if_due, review_suspicions
 from swimnomad.sim.model.loops.holdings import add_update, hold
-from swimnomad.sim.model.loops.layout import (
-    ACCUSATION,
+from swimnomad.sim.model.loops.kinds import (
     ACK,
     ALARM,
     ARRIVAL,
     CONVERGE,
     FEED,
-    GOSSIP_TICKER,
     HEARTBEAT,
     INDIRECT_PING,
-    JOIN,
-    JOIN_TIMER,
     LEAVE,
     LEAVE_STEP,
     NACK,
-    NEVER,
-    NO_EVENT,
-    NO_MEMBER,
-    NOT_LEAVING,
-    NOT_RELAYED,
     OPEN_UPDATES,
     OWN_GOSSIP_TICK,
     OWN_PROBE_TICK,
     PAUSE,
-    PAUSED,
     PING,
-    PINGS,
     PROBE_DEADLINE,
     PROBE_TICK,
-    PROBE_TICKER,
     PROBE_TIMEOUT,
     PRUNE_DUE,
     PUSH_PULL,
-    PUSH_PULL_TIMER,
     PUSHED_VIEW,
-    QUEUE_CHECK_TIMER,
-    REAP_TIMER,
-    RECONNECT_TIMER,
     REJOIN_SEEDS,
-    REJOIN_TIMER,
     RELAY_ACK,
     RELAY_NACK,
     RELAYED_PING,
     RESUME,
     RETUNE,
     REVISIT,
-    RUNNING,
     SEND_EVENT,
     SEND_UPDATE,
     START,
     STARVE,
-    STARVED,
-    STATE,
     STOP,
-    STOPPED,
     STREAM_ACK,
     STREAM_PING,
-    SUSPECT,
     SUSPICION_TIMEOUT,
     SWEEP,
     SYN_AGAIN,
-    TIMERS,
     USER_EVENT,
     WORK,
+    is_claim,
+    is_command,
+    is_input,
+    is_message,
+    is_request,
+)
+from swimnomad.sim.model.loops.layout import (
+    GOSSIP_TICKER,
+    JOIN_TIMER,
+    NEVER,
+    NO_EVENT,
+    NO_MEMBER,
+    NOT_LEAVING,
+    PAUSED,
+    PINGS,
+    PROBE_TICKER,
+    PUSH_PULL_TIMER,
+    QUEUE_CHECK_TIMER,
+    REAP_TIMER,
+    RECONNECT_TIMER,
+    REJOIN_TIMER,
+    RUNNING,
+    STARVED,
+    STATE,
+    STOPPED,
+    SUSPECT,
+    TIMERS,
     Event,
     Pool,
 )
@@ -152,7 +156,7 @@ def handle_probe_tick(pool: Pool, member: int) -> None:
 @loop
 def handle(pool: Pool, event: Event) -> None:
     """Pass an event to its handler, unless it has to wait for its member."""
-    if event.kind >= START:
+    if is_command(event.kind):
         handle_command(pool, event)
         return
     member, life = event.member, pool.peers[event.member].life
@@ -187,14 +191,14 @@ def is_obsolete(pool: Pool, event: Event) -> bool:
 def handle_now(pool: Pool, event: Event) -> None:
     """Pass an input or a timer to its handler, if its member has a process."""
     is_live = pool.peers[event.member].life != STOPPED
-    if event.kind <= USER_EVENT or event.kind == PUSHED_VIEW:
+    if is_message(event.kind) or event.kind == PUSHED_VIEW:
         pool.subjects[event.slot].uses -= 1
         if is_live:
             handle_message(pool, event)
     elif event.kind == PUSH_PULL:
         pushpull.on_request(pool, event)
     elif is_live:
-        if event.kind < ALARM:
+        if is_input(event.kind):
             handle_input(pool, event)
         elif event.boot == pool.members[event.member].boot:
             handle_timer(pool, event)
@@ -203,15 +207,14 @@ def handle_now(pool: Pool, event: Event) -> None:
 @loop
 def handle_message(pool: Pool, event: Event) -> None:
     """Handle a gossiped message, or a view from a push/pull."""
-    if event.kind <= ACCUSATION:
+    if is_claim(event.kind):
         apply_claim(pool, event.member, event.slot, event.value, event.accuser)
     elif event.kind == PUSHED_VIEW:
-        status, ltime = event.accuser, event.target
-        pushpull.merge_view(pool, event.member, event.slot, event.value, status, ltime)
+        pushpull.merge_view(pool, event.member, event.slot, event.value, event.status, event.ltime)
     elif event.kind != USER_EVENT:
         serf.on_intent(pool, event.member, event.kind, event.slot, event.value, event.accuser)
     elif not pool.settings.has_serf:
-        is_relayed = event.accuser != NOT_RELAYED
+        is_relayed = not event.is_direct
         if is_relayed or not updates.is_unsent(pool, event):
             updates.receive_update(pool, event.member, event.value, is_relayed)
     elif serf.receive_user_event(pool, event.member, event.slot):
@@ -291,7 +294,7 @@ def handle_own_tick(pool: Pool, member: int, kind: int, due: float) -> None:
 @loop
 def repeat_syn(pool: Pool, event: Event) -> None:
     """Try again to open a TCP connection that a fault has blocked."""
-    member, purpose, attempt = event.member, event.value, event.accuser
+    member, purpose, attempt = event.member, event.value, event.attempt
     its = pool.members[member]
     if purpose != PINGS:
         pushpull.send_request(pool, member, event.target, purpose, attempt, event.deadline)
@@ -339,7 +342,7 @@ def handle_command(pool: Pool, event: Event) -> None:
         waiting.unpark(pool, member)
     if kind in (STOP, FEED):
         starvation.feed(pool, member)
-    if kind >= JOIN:
+    if is_request(kind):
         handle_request(pool, event)
     elif kind == START:
         lifecycle.start(pool, member, event.value)

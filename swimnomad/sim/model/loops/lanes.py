@@ -11,16 +11,8 @@ among those the newest. A packet takes runs from the top, and puts them back wit
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
 from swimnomad.sim.model.loops.holdings import holding, update_of
-from swimnomad.sim.model.loops.layout import (
-    ACCUSATION,
-    ALIVE_MESSAGE,
-    NO_SLOT,
-    USER_EVENT,
-    Entry,
-    Pool,
-    Run,
-    Space,
-)
+from swimnomad.sim.model.loops.kinds import ALIVE_MESSAGE, USER_EVENT, is_claim
+from swimnomad.sim.model.loops.layout import NO_SLOT, Entry, Pool, Run, Space
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import cell_of
 
@@ -84,7 +76,7 @@ def compact(pool: Pool, member: int, kind: int) -> None:
         entry = entry_at(pool, member, kind, place)
         new_places[place] = kept
         if entry.slot != NO_SLOT:
-            if kind <= ACCUSATION and kept < place:
+            if is_claim(kind) and kept < place:
                 cell_of(pool, member, entry.slot).place = kept
             elif kind == USER_EVENT and not pool.settings.has_serf:
                 pool.queued_at[holding(pool, member, update_of(pool, entry.value).key)] = kept

@@ -13,7 +13,17 @@ two low bits. Rank 0 means that the observer does not know the member.
 import math
 from typing import Annotated
 
-from swimnomad.sim.model.loops.structs import Float32, Int8, Int16, Int32, Struct, UInt16, struct
+from swimnomad.sim.model.loops.kinds import MESSAGE_TYPES
+from swimnomad.sim.model.loops.structs import (
+    Float32,
+    Int8,
+    Int16,
+    Int32,
+    SameAs,
+    Struct,
+    UInt16,
+    struct,
+)
 from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 
 NEVER = math.inf
@@ -33,26 +43,11 @@ STATE = 2**STATE_BITS - 1
 NOT_LISTED, LISTED_ALIVE, LISTED_LEAVING, LISTED_FAILED, LISTED_LEFT = range(5)
 NOT_RECEIVED, RECEIVED, DISCARDED = range(3)
 
-# The types of message. Each has its own lane, and two neighbours form one queue.
-ALIVE_MESSAGE, ACCUSATION, LEAVE_INTENT, JOIN_INTENT, USER_EVENT = range(5)
-MESSAGE_TYPES = 5
 NOT_QUEUED, IN_BACKLOG = -1, -2
 BROADCASTS, INTENTS, EVENTS = range(3)
 IMPLIED_JOIN = 0
 """The type of an `Intent` whose Lamport time has come from a push/pull."""
 INTENT_BITS = 2
-NOT_RELAYED = 1
-"""The `accuser` of an event with an update that has come over TCP."""
-
-# The types of event, after those of the messages. They are inputs, timers and commands.
-PING, INDIRECT_PING, RELAYED_PING, ACK, NACK, ARRIVAL = range(5, 11)
-PUSH_PULL, STREAM_PING, STREAM_ACK, PUSHED_VIEW = range(11, 15)
-ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(15, 20)
-RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP, HEARTBEAT, REJOIN_SEEDS = range(20, 26)
-OWN_GOSSIP_TICK, OWN_PROBE_TICK, PRUNE_DUE, WORK = range(26, 30)
-START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(30, 39)
-OPEN_UPDATES, SEND_UPDATE, STARVE, FEED, RETUNE = range(39, 44)
-JOIN, ANNOUNCE_JOIN, FORCE_LEAVE, SET_TAGS = range(44, 48)
 
 # The queues of a starved member.
 DUE_TIMERS, STREAMS, PACKETS = range(3)
@@ -447,6 +442,18 @@ class Event(Struct):
     slot: Int16
     kind: Int8
     accuser: Int8
+    status: Annotated[int, SameAs("accuser")]
+    """`PUSHED_VIEW`: the Serf status in the view."""
+    ltime: Annotated[int, SameAs("target")]
+    """`PUSHED_VIEW`: the Lamport time of that status."""
+    leave_phase: Annotated[int, SameAs("target")]
+    """`PUSH_PULL`: how far the caller's graceful leave had come when it sent its state."""
+    attempt: Annotated[int, SameAs("accuser")]
+    """`SYN_AGAIN`: the number of SYNs that a fault has blocked."""
+    has_nack: Annotated[int, SameAs("accuser")]
+    """`RELAYED_PING`: whether the helper's nack is scheduled already."""
+    is_direct: Annotated[int, SameAs("accuser")]
+    """An update: whether it has come over TCP, from its writer."""
 
 
 @struct

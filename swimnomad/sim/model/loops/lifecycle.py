@@ -5,31 +5,33 @@ Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departur
 
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
 from swimnomad.sim.model.loops.holdings import forget_updates
+from swimnomad.sim.model.loops.kinds import (
+    HEARTBEAT,
+    LEAVE_INTENT,
+    LEAVE_STEP,
+    MESSAGE_TYPES,
+    OWN_GOSSIP_TICK,
+    OWN_PROBE_TICK,
+    REJOIN_SEEDS,
+)
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
     BROADCASTS,
     EVENTS,
     FULL_SNAPSHOT,
     HAS_LEFT,
-    HEARTBEAT,
     JOIN_TIMER,
     JOINS_SEED,
-    LEAVE_INTENT,
-    LEAVE_STEP,
     LEFT,
     LISTED_ALIVE,
     LISTED_LEAVING,
-    MESSAGE_TYPES,
     NEVER,
     NO_SLOT,
     NO_SNAPSHOT,
     NOT_LEAVING,
     NOT_LISTED,
-    OWN_GOSSIP_TICK,
-    OWN_PROBE_TICK,
     PROPAGATING,
     PUSH_PULL_TIMER,
-    REJOIN_SEEDS,
     REJOINS,
     RUNNING,
     SENDING_DEAD,

@@ -8,6 +8,7 @@ import math
 
 from swimnomad.base.fault_table import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.base.latency import DELAY_MAX
+from swimnomad.sim.model.loops.kinds import SYN_AGAIN
 from swimnomad.sim.model.loops.layout import (
     CONSTANT,
     HELD,
@@ -17,7 +18,6 @@ from swimnomad.sim.model.loops.layout import (
     PARETO,
     RECEIVES,
     SENDS,
-    SYN_AGAIN,
     TCP,
     TRACE,
     UDP,
@@ -202,7 +202,7 @@ def send_syn(
     retry = pool.state.now + SYN_TIMEOUT * (1 << attempt)
     if attempt < SYN_RETRIES and retry < deadline:
         event = schedule_timer(pool, retry, SYN_AGAIN, caller, purpose)
-        event.target, event.accuser, event.deadline = callee, attempt + 1, deadline
+        event.target, event.attempt, event.deadline = callee, attempt + 1, deadline
     return False
 
 

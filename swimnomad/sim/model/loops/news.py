@@ -8,10 +8,9 @@ loads the receiver's views, which is most of the cost of a packet.
 """
 
 from swimnomad.sim.model.loops.holdings import is_held
+from swimnomad.sim.model.loops.kinds import ACCUSATION, ALIVE_MESSAGE, USER_EVENT, is_claim
 from swimnomad.sim.model.loops.layout import (
-    ACCUSATION,
     ALIVE,
-    ALIVE_MESSAGE,
     DEAD,
     FLIGHTS,
     HELD,
@@ -21,7 +20,6 @@ from swimnomad.sim.model.loops.layout import (
     STARVED,
     STATE,
     SUSPECT,
-    USER_EVENT,
     Entry,
     Event,
     Pool,
@@ -65,7 +63,7 @@ def is_new_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) ->
 @loop
 def may_be_news(pool: Pool, member: int, kind: int, entry: Entry) -> bool:
     """Return whether a message may change a member's view."""
-    if kind <= ACCUSATION:
+    if is_claim(kind):
         return is_new_claim(pool, member, entry.slot, entry.value, entry.accuser)
     if kind == USER_EVENT:
         return cell_of(pool, member, entry.slot).status == NOT_RECEIVED
@@ -117,7 +115,7 @@ def send_part(pool: Pool, sender: int, receiver: int, kind: int, arrival: float)
     flight.kind, flight.count = kind, count
     for place in range(count):
         pool.in_flight[number * state.flight_size + place] = sent[place]
-        if kind <= ACCUSATION:
+        if is_claim(kind):
             prefetch(view_of(pool, receiver, sent[place].slot))
         else:
             prefetch(intent_of(pool, receiver, sent[place].slot))

@@ -3,26 +3,30 @@
 `State.parts` describes the packet that is being sent. `news.py` follows it to its receiver.
 """
 
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.model.loops.backlogs import requeue_backlog
-from swimnomad.sim.model.loops.layout import (
+from swimnomad.sim.model.loops.kinds import (
     ACCUSATION,
     ALIVE_MESSAGE,
     ARRIVAL,
+    JOIN_INTENT,
+    LEAVE_INTENT,
+    MESSAGE_TYPES,
+    USER_EVENT,
+    is_claim,
+    queue_of,
+)
+from swimnomad.sim.model.loops.layout import (
     BROADCASTS,
     EVENTS,
     INTENTS,
-    JOIN_INTENT,
-    LEAVE_INTENT,
     LISTED_ALIVE,
-    MESSAGE_TYPES,
     NEVER,
     NO_MEMBER,
     PAUSED,
     RUNNING,
     STARVED,
     STOPPED,
-    USER_EVENT,
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival
@@ -125,7 +129,7 @@ def retransmit_limit(pool: Pool, sender: int, kind: int) -> int:
     its = pool.members[sender]
     if kind == USER_EVENT and not pool.settings.has_serf:
         return rules_for(pool, sender, max(its.statuses[LISTED_ALIVE], 1)).update_limit
-    size = its.known if kind <= ACCUSATION else its.listed
+    size = its.known if is_claim(kind) else its.listed
     return rules_for(pool, sender, size).retransmit_limit
 
 
@@ -139,7 +143,7 @@ def count_transmissions(pool: Pool, sender: int, packets: int) -> None:
         if pool.state.parts[kind].runs:
             requeue(pool, sender, kind, packets, retransmit_limit(pool, sender, kind))
             if pool.members[sender].lanes[kind].length == 0:
-                note_if_empty(pool, sender, kind >> 1)
+                note_if_empty(pool, sender, queue_of(kind))
 
 
 @loop

@@ -49,7 +49,8 @@ class Pointer(types.Type):
 
     def field(self, name: str) -> tuple[Any, int]:
         """Return the C type and the offset of a field of the struct."""
-        return dict(self.target._fields_)[name], getattr(self.target, name).offset
+        field = getattr(self.target, name)
+        return field.type, field.offset
 
 
 @register_model(Pointer)
@@ -122,7 +123,7 @@ class _Fields(AttributeTemplate):
 def _get_field(context: Any, builder: Any, kind: Pointer, address: Any, name: str) -> Any:
     c_type, offset = kind.field(name)
     address = _offset(builder, address, ir.IntType(64)(offset))
-    return _read(context, builder, address, c_type, f"{kind}.{name}")
+    return _read(context, builder, address, c_type, f"{kind}+{offset}")
 
 
 @lower_setattr_generic(Pointer)
@@ -130,7 +131,7 @@ def _set_field(context: Any, builder: Any, signature: Any, arguments: Any, name:
     kind, value_kind = signature.args
     c_type, offset = kind.field(name)
     address = _offset(builder, arguments[0], ir.IntType(64)(offset))
-    _write(context, builder, address, c_type, f"{kind}.{name}", arguments[1], value_kind)
+    _write(context, builder, address, c_type, f"{kind}+{offset}", arguments[1], value_kind)
 
 
 @infer_global(operator.getitem)

@@ -6,19 +6,22 @@ another read, so the data of a tick is loaded in stages while the ticks before i
 
 import ctypes
 
-from swimnomad.sim.model.loops.lanes import entry_at, run_at
-from swimnomad.sim.model.loops.layout import (
+from swimnomad.sim.model.loops.kinds import (
     ACCUSATION,
     ALARM,
     ALIVE_MESSAGE,
+    MESSAGE_TYPES,
+    SUSPICION_TIMEOUT,
+    is_claim,
+    is_message,
+)
+from swimnomad.sim.model.loops.lanes import entry_at, run_at
+from swimnomad.sim.model.loops.layout import (
     BLOCK_SLOTS,
     GOSSIP_TICKER,
-    MESSAGE_TYPES,
     NO_EVENT,
     PROBE_TICKER,
     SAMPLES_AHEAD,
-    SUSPICION_TIMEOUT,
-    USER_EVENT,
     Cell,
     Entry,
     Pool,
@@ -143,7 +146,7 @@ def prefetch_events(pool: Pool, which: int) -> None:
     """Load the data for the first two items of a heap, after its first item has changed."""
     heap, length = pool.heaps[which], pool.state.heap_lengths[which]
     index = heap[0].event if length > 0 else NO_EVENT
-    while index != NO_EVENT and pool.events[index].kind <= USER_EVENT:
+    while index != NO_EVENT and is_message(pool.events[index].kind):
         event = pool.events[index]
         prefetch_places(pool, event.member, event.kind, event.slot)
         index = event.next
@@ -170,12 +173,12 @@ def prefetch_handling(pool: Pool, index: int) -> None:
         prefetch(block_of(pool, member, 0))
         prefetch(view_of(pool, member, 0))
         prefetch(cell_of(pool, member, 0))
-    elif event.kind > USER_EVENT:
+    elif not is_message(event.kind):
         prefetch(pool.members[member].round)
-    while event.kind <= USER_EVENT:
+    while is_message(event.kind):
         prefetch(view_of(pool, member, event.slot))
         prefetch(cell_of(pool, member, event.slot))
-        if event.kind > ACCUSATION:
+        if not is_claim(event.kind):
             prefetch(intent_of(pool, member, event.slot))
         elif event.kind == ACCUSATION:
             prefetch(pool.members[member].timers)
@@ -192,7 +195,7 @@ def prefetch_places(pool: Pool, member: int, kind: int, slot: int) -> None:
     lane, cell = pool.members[member].lanes[kind], cell_of(pool, member, slot)
     prefetch(run_at(pool, member, kind, max(lane.runs - 1, 0)))
     prefetch(entry_at(pool, member, kind, max(lane.end - 1, 0)))
-    if kind <= ACCUSATION and cell.queued >= ALIVE_MESSAGE:
+    if is_claim(kind) and cell.queued >= ALIVE_MESSAGE:
         prefetch(entry_at(pool, member, cell.queued, cell.place))
 
 

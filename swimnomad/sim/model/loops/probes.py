@@ -7,30 +7,32 @@ an event. In a quiet pool, where a round can neither fail nor carry news, it is 
 import math
 
 from swimnomad.sim.model.loops.claims import accuser_number, apply_claim, change_health
-from swimnomad.sim.model.loops.layout import (
+from swimnomad.sim.model.loops.kinds import (
     ACCUSATION,
-    ACCUSED,
-    ACCUSED_AGAIN,
     ACK,
-    ALIVE,
-    DEAD,
     INDIRECT_PING,
-    NEVER,
-    NO_MEMBER,
     PING,
-    PINGS,
     PROBE_DEADLINE,
     PROBE_TIMEOUT,
     RELAY_ACK,
     RELAY_NACK,
     RELAYED_PING,
+    STREAM_ACK,
+    STREAM_PING,
+)
+from swimnomad.sim.model.loops.layout import (
+    ACCUSED,
+    ACCUSED_AGAIN,
+    ALIVE,
+    DEAD,
+    NEVER,
+    NO_MEMBER,
+    PINGS,
     RUNNING,
     STARVED,
     STATE,
     STATE_BITS,
     STOPPED,
-    STREAM_ACK,
-    STREAM_PING,
     SUSPECT,
     Event,
     Pool,
@@ -285,7 +287,7 @@ def relay(pool: Pool, request: Event) -> None:
     if arrival < nack_time(pool, helper, limit) and is_running(pool, target):
         ping = schedule_input(pool, arrival, RELAYED_PING, helper, target)
         ping.target, ping.value, ping.deadline = request.sender, request.value, limit
-        ping.accuser = life == STARVED
+        ping.has_nack = life == STARVED
         if life == STARVED:  # The nack cannot wait until the target has read the ping.
             end_relay(pool, helper, request.sender, request.value, NEVER, limit)
     else:
@@ -295,9 +297,9 @@ def relay(pool: Pool, request: Event) -> None:
 
 @loop
 def on_relayed_ping(pool: Pool, ping: Event) -> None:
-    """Answer the ping of a helper. Its `accuser` is 1 if the helper's nack is scheduled already."""
+    """Answer the ping of a helper."""
     ack = send_ack(pool, pool.state.now, ping.member, ping.sender)
-    if not ping.accuser:
+    if not ping.has_nack:
         end_relay(pool, ping.sender, ping.target, ping.value, ack, ping.deadline)
     elif ack < ping.deadline:
         schedule_timer(pool, ack, RELAY_ACK, ping.sender, ping.value).sender = ping.target

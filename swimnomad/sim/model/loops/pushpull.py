@@ -7,9 +7,9 @@ suspicions outrun their refutations, so the views of a periodic exchange then ta
 
 from swimnomad.sim.model.loops.backlogs import fill_backlog
 from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_claim
+from swimnomad.sim.model.loops.kinds import ALIVE_MESSAGE, PUSH_PULL, PUSHED_VIEW, REJOIN_SEEDS
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
-    ALIVE_MESSAGE,
     ASKED_TO_JOIN,
     BROADCASTS,
     DEAD,
@@ -24,13 +24,10 @@ from swimnomad.sim.model.loops.layout import (
     NOT_LEAVING,
     NOT_LISTED,
     PERIODIC,
-    PUSH_PULL,
     PUSH_PULL_TIMER,
-    PUSHED_VIEW,
     RECEIVED,
     RECONNECT_TIMER,
     RECONNECTS,
-    REJOIN_SEEDS,
     REJOIN_TIMER,
     REJOINS,
     STATE,
@@ -117,7 +114,7 @@ def send_request(
             count_bytes(pool, caller, peer, state_bytes(pool, caller))
         event = schedule_input(pool, arrival, PUSH_PULL, caller, peer)
         event.boot, event.value, event.deadline = pool.members[caller].boot, purpose, deadline
-        event.target = pool.members[caller].leave_phase
+        event.leave_phase = pool.members[caller].leave_phase
         event.handshake = connected - dial_time(pool, event)
 
 
@@ -320,7 +317,10 @@ def predates_leave(pool: Pool, request: Event) -> bool:
 
     Such a request still has the caller as alive, and may be the first that the peer hears of it.
     """
-    return request.target == NOT_LEAVING and pool.members[request.sender].leave_phase != NOT_LEAVING
+    return (
+        request.leave_phase == NOT_LEAVING
+        and pool.members[request.sender].leave_phase != NOT_LEAVING
+    )
 
 
 @loop
@@ -330,7 +330,7 @@ def send_view(
     """Let a member merge a peer's view at `arrival`."""
     if arrival > pool.state.now:
         event = schedule(pool, arrival, PUSHED_VIEW, member)
-        event.slot, event.value, event.accuser, event.target = slot, rank, status, ltime
+        event.slot, event.value, event.status, event.ltime = slot, rank, status, ltime
         pool.subjects[slot].uses += 1
     else:
         merge_view(pool, member, slot, rank, status, ltime)

@@ -14,24 +14,28 @@ from swimnomad.sim.model.loops.backlogs import (
     take_from_backlog,
     trim_backlog,
 )
-from swimnomad.sim.model.loops.lanes import append, entry_at, insert_run, last_run, run_at, take_run
-from swimnomad.sim.model.loops.layout import (
+from swimnomad.sim.model.loops.kinds import (
     ACCUSATION,
     ALIVE_MESSAGE,
+    LEAVE_INTENT,
+    LEAVE_STEP,
+    USER_EVENT,
+    is_claim,
+    queue_of,
+)
+from swimnomad.sim.model.loops.lanes import append, entry_at, insert_run, last_run, run_at, take_run
+from swimnomad.sim.model.loops.layout import (
     BROADCASTS,
     DEPTH_SEEN,
     EVENTS,
     GOSSIP_TICKER,
     IN_BACKLOG,
-    LEAVE_INTENT,
-    LEAVE_STEP,
     NO_SLOT,
     NOT_LEAVING,
     NOT_QUEUED,
     QUEUE_CHECK_TIMER,
     SENDING_DEAD,
     SENDING_INTENT,
-    USER_EVENT,
     Member,
     Pool,
 )
@@ -47,17 +51,17 @@ LAST = 1 << 40
 def enqueue(pool: Pool, member: int, kind: int, slot: int, value: int, accuser: int) -> None:
     """Queue a message with a transmit count of zero. A claim replaces any about its subject."""
     cell = cell_of(pool, member, slot)
-    if kind <= ACCUSATION and cell.queued == IN_BACKLOG:
+    if is_claim(kind) and cell.queued == IN_BACKLOG:
         remove_from_backlog(pool, member)
-    elif kind <= ACCUSATION and cell.queued != NOT_QUEUED:
+    elif is_claim(kind) and cell.queued != NOT_QUEUED:
         remove(pool, member, cell.queued, cell.place, slot)
     place = append(pool, member, kind)
     entry = entry_at(pool, member, kind, place)
     entry.slot, entry.value, entry.accuser = slot, value, accuser
-    if kind <= ACCUSATION:
+    if is_claim(kind):
         cell.queued, cell.place = kind, place
     pool.subjects[slot].uses += kind != ALIVE_MESSAGE
-    note_growth(pool, member, kind >> 1)
+    note_growth(pool, member, queue_of(kind))
 
 
 @loop
@@ -127,7 +131,7 @@ def finish(pool: Pool, member: int, kind: int, place: int) -> None:
     """Remove a message that is not sent again. A member's graceful leave waits for its own."""
     slot = entry_at(pool, member, kind, place).slot
     remove(pool, member, kind, place, slot)
-    if kind <= ACCUSATION:
+    if is_claim(kind):
         cell_of(pool, member, slot).queued = NOT_QUEUED
     phase = pool.members[member].leave_phase
     if phase == NOT_LEAVING or slot != pool.peers[member].slot:

@@ -1,14 +1,11 @@
 """An operator's requests to a running member: to join, to change its tags, or to force a leave."""
 
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast
+from swimnomad.sim.model.loops.kinds import FORCE_LEAVE, JOIN, LEAVE_INTENT, SET_TAGS
 from swimnomad.sim.model.loops.layout import (
     ASKED_TO_JOIN,
-    FORCE_LEAVE,
-    JOIN,
-    LEAVE_INTENT,
     LISTED_ALIVE,
     NEVER,
-    SET_TAGS,
     STATE_BITS,
     STOPPED,
     Event,

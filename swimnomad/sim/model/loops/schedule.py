@@ -2,8 +2,8 @@
 
 import math
 
+from swimnomad.sim.model.loops.kinds import ALARM, is_input
 from swimnomad.sim.model.loops.layout import (
-    ALARM,
     HELD,
     HELD_HEAP,
     INPUT_HEAP,
@@ -70,7 +70,7 @@ def schedule_input(pool: Pool, time: float, kind: int, sender: int, receiver: in
 @loop
 def heap_for(kind: int) -> int:
     """Return the heap for the events of one type."""
-    return INPUT_HEAP if kind < ALARM else TIMER_HEAP
+    return INPUT_HEAP if is_input(kind) else TIMER_HEAP
 
 
 @loop

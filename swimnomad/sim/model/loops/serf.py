@@ -4,14 +4,13 @@ The rules are those of `membership.py`, `intent_traffic.py` and `user_events.py`
 """
 
 from swimnomad.sim.model.loops.holdings import hold, is_held
+from swimnomad.sim.model.loops.kinds import JOIN_INTENT, LEAVE_INTENT, PRUNE_DUE, USER_EVENT
 from swimnomad.sim.model.loops.layout import (
     DELIVERED,
     DISCARDED,
     EVENTS,
     IMPLIED_JOIN,
     INTENTS,
-    JOIN_INTENT,
-    LEAVE_INTENT,
     LISTED_ALIVE,
     LISTED_FAILED,
     LISTED_LEAVING,
@@ -19,10 +18,8 @@ from swimnomad.sim.model.loops.layout import (
     NOT_LEAVING,
     NOT_LISTED,
     NOT_RECEIVED,
-    PRUNE_DUE,
     RECEIVED,
     SUSPECT,
-    USER_EVENT,
     Pool,
 )
 from swimnomad.sim.model.loops.news import send_message

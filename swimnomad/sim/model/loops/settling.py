@@ -1,7 +1,7 @@
 """Frees the slots of the subjects on which all live members agree."""
 
+from swimnomad.sim.model.loops.kinds import ALIVE_MESSAGE, REVISIT
 from swimnomad.sim.model.loops.layout import (
-    ALIVE_MESSAGE,
     LISTED_ALIVE,
     LISTED_FAILED,
     LISTED_LEAVING,
@@ -10,7 +10,6 @@ from swimnomad.sim.model.loops.layout import (
     NO_SLOT,
     NOT_LEAVING,
     NOT_LISTED,
-    REVISIT,
     STOPPED,
     Pool,
 )

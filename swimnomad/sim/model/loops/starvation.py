@@ -8,10 +8,16 @@ one, so that the tables can grow in between.
 import math
 
 from swimnomad.sim.cpu_limit import COLLECTION, COLLECTION_EVERY, FIRE, READ, SEND, WAKE
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
-from swimnomad.sim.model.loops.layout import (
-    ALARM,
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
+from swimnomad.sim.model.loops.kinds import (
     ARRIVAL,
+    STREAM_ACK,
+    WORK,
+    is_input,
+    is_message,
+    is_packet,
+)
+from swimnomad.sim.model.loops.layout import (
     DUE_TIMERS,
     INPUT_HEAP,
     NO_EVENT,
@@ -19,10 +25,7 @@ from swimnomad.sim.model.loops.layout import (
     PACKETS,
     RUNNING,
     STARVED,
-    STREAM_ACK,
     STREAMS,
-    USER_EVENT,
-    WORK,
     WORK_QUEUES,
     Event,
     Pool,
@@ -72,9 +75,9 @@ def feed(pool: Pool, member: int) -> None:
 def defer(pool: Pool, event: Event) -> None:
     """Queue an event of a starved member."""
     its = pool.throttles[event.member]
-    if event.kind <= ARRIVAL:
+    if is_packet(event.kind):
         defer_packet(pool, its, event)
-    elif event.kind >= ALARM:
+    elif not is_input(event.kind):
         append_copy(pool, its.queues[open_item(pool, its, DUE_TIMERS, 0)], event)
     else:  # The process also reads that the connection is open, and that it has ended.
         if event.kind != STREAM_ACK:
@@ -97,7 +100,7 @@ def defer_packet(pool: Pool, its: Throttle, event: Event) -> None:
         if not its.is_dropping:
             open_item(pool, its, PACKETS, size)
     if its.is_dropping:
-        if event.kind <= USER_EVENT:
+        if is_message(event.kind):
             pool.subjects[event.slot].uses -= 1
     elif event.kind != ARRIVAL:
         append_copy(pool, its.queues[PACKETS], event)

@@ -2,7 +2,7 @@
 
 import ctypes
 from collections.abc import Callable
-from typing import Annotated, Any, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
 Int8 = Annotated[int, ctypes.c_int8]
 Int16 = Annotated[int, ctypes.c_int16]
@@ -15,6 +15,12 @@ LOOPS: list[Callable[..., object]] = []
 """The functions that compiled code may call."""
 
 _C_TYPES: dict[type, Any] = {int: ctypes.c_int64, float: ctypes.c_double, bool: ctypes.c_bool}
+
+
+class SameAs(NamedTuple):
+    """Marks a field that shares the memory of another one, as the members of a C union do."""
+
+    field: str
 
 
 def loop[F: Callable[..., object]](function: F) -> F:
@@ -33,7 +39,15 @@ def struct[S: type[Struct]](cls: S) -> S:
     `list[T]` is a pointer to a table of T, and `Annotated[list[T], 5]` is five T in the struct.
     """
     hints = get_type_hints(cls, include_extras=True)
-    cls._fields_ = [(name, _c_type(hint)) for name, hint in hints.items()]
+    shared = {
+        name: mark.field
+        for name, hint in hints.items()
+        for mark in getattr(hint, "__metadata__", ())
+        if isinstance(mark, SameAs)
+    }
+    cls._fields_ = [(name, _c_type(hint)) for name, hint in hints.items() if name not in shared]
+    for name, field in shared.items():
+        setattr(cls, name, getattr(cls, field))
     return cls
 
 

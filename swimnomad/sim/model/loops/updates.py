@@ -5,18 +5,16 @@ update, and they all share one slot.
 """
 
 from swimnomad.sim.model.loops.holdings import add_update, hold, holding, is_held, update_of
+from swimnomad.sim.model.loops.kinds import HEARTBEAT, USER_EVENT
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
-    HEARTBEAT,
     NEVER,
     NO_KEY,
     NO_SLOT,
     NO_STREAM,
     NOT_LEAVING,
-    NOT_RELAYED,
     STOPPED,
     SUSPECT,
-    USER_EVENT,
     Event,
     Pool,
 )
@@ -84,7 +82,7 @@ def send_to_each_peer(pool: Pool, member: int, value: int) -> None:
             count_bytes(pool, member, peer, size)
             arrival = response_arrival(pool, connected, member, peer)
             event = deliver(pool, arrival, member, peer, USER_EVENT, pool.state.update_slot, value)
-            event.accuser, event.deadline = NOT_RELAYED, connected
+            event.is_direct, event.deadline = True, connected
             event.boot = pool.members[member].boot
 
 

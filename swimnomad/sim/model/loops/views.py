@@ -1,13 +1,13 @@
 """Reads and changes the members' views, and gives a slot to a member whose views may differ."""
 
 from swimnomad.sim.model.loops.backlogs import is_in_backlog
+from swimnomad.sim.model.loops.kinds import JOIN_INTENT
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
     BLOCK_SLOTS,
     DEAD,
     IN_BACKLOG,
     INTENT_BITS,
-    JOIN_INTENT,
     LISTED_FAILED,
     NEVER,
     NO_SLOT,

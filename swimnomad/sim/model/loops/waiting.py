@@ -1,5 +1,6 @@
 """Events that wait for an unknown time: those of a paused member, and packets in a stall."""
 
+from swimnomad.sim.model.loops.kinds import is_message
 from swimnomad.sim.model.loops.layout import (
     HELD_HEAP,
     INPUT_HEAP,
@@ -8,7 +9,6 @@ from swimnomad.sim.model.loops.layout import (
     NO_MEMBER,
     PAUSED,
     TIMER_HEAP,
-    USER_EVENT,
     Chain,
     Event,
     Pool,
@@ -70,5 +70,5 @@ def release_packets(pool: Pool) -> None:
             event = schedule_input(pool, arrival, held.kind, sender, receiver)
             event.target, event.value = held.target, held.value
             event.slot, event.accuser = held.slot, held.accuser
-        elif held.kind <= USER_EVENT:
+        elif is_message(held.kind):
             pool.subjects[held.slot].uses -= 1

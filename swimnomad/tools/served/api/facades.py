@@ -32,7 +32,8 @@ from swimnomad.nomad.state.records import computed_class
 from swimnomad.protocol.swim.events import LeaveFinished
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.scenario.spec.agent_config import agent_settings
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.host import Host
 from swimnomad.tools.served.api.machine import MACHINE
 

@@ -10,7 +10,8 @@ from contextlib import ExitStack, suppress
 from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.errors import UsageError, error_text
-from swimnomad.sim.host import BACKLOG_MAX, Host
+from swimnomad.sim.host import Host
+from swimnomad.sim.inbox import BACKLOG_MAX
 from swimnomad.sim.network import Endpoint
 from swimnomad.sim.world import World
 from swimnomad.tools.served.gossip.connections import READ_BYTES, Connection, ConnectionTable

@@ -12,7 +12,8 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of
 from swimnomad.sim.world import GOSSIP_PORT
 from swimnomad.tools.served.gossip.admission import Admission

@@ -7,10 +7,10 @@ from swimnomad.tools.batch.check_measures import measures_of_check
 from swimnomad.tools.batch.measures import MEASURES, TRAFFIC
 from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.sweep.charts import Picture, curves
-from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.limit.results import Limit, LimitTable
 from swimnomad.tools.sweep.limit.text import LEGEND, limit_rows
 from swimnomad.tools.sweep.outcomes import Combination
+from swimnomad.tools.sweep.settings import Setting
 from swimnomad.tools.sweep.tradeoff import sweep_style
 
 

@@ -11,9 +11,9 @@ import msgspec
 from swimnomad.base.values import Value
 from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER, TRAFFIC
-from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.limit.runs import LimitSweep, Question
 from swimnomad.tools.sweep.limit.search import UNCONFIRMED, Finding, Proof, Shape
+from swimnomad.tools.sweep.settings import Setting
 
 Status = Shape | Literal["unknown", "unfinished"]
 Shortage = Literal["time", "seeds"]

@@ -14,10 +14,11 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, JobCrashed
-from swimnomad.tools.sweep.grid import Grid, Setting
+from swimnomad.tools.sweep.grid import Grid
 from swimnomad.tools.sweep.limit.search import Request, Search
 from swimnomad.tools.sweep.limit.values import Range
 from swimnomad.tools.sweep.outcomes import Outcomes
+from swimnomad.tools.sweep.settings import Setting
 from swimnomad.tools.sweep.sweep import Sweep, run_all
 
 FAR_END_SECONDS_MAX = 30.0

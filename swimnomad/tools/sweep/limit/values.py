@@ -14,7 +14,7 @@ from swimnomad.scenario.spec.units import (
     write_duration,
 )
 from swimnomad.tools.report.axes import nice_step
-from swimnomad.tools.sweep.grid import Setting, checked_setting
+from swimnomad.tools.sweep.settings import Setting, checked_setting
 
 DECADE = (
     *(1.0, 1.1, 1.2, 1.3, 1.4, 1.5, 1.6, 1.8, 2.0, 2.2, 2.4, 2.6, 2.8),

@@ -29,7 +29,7 @@ from swimnomad.features.apps.sim.net.options import DEFAULTS, WITHOUT_EFFECT, op
 from swimnomad.features.apps.sim.net.state import ERROR, READABLE, WRITABLE, SocketState, os_error
 from swimnomad.features.apps.sim.process import Process, running
 from swimnomad.features.apps.sim.watchdog import Hang
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES
 
 PACKET_BYTES_MAX = 65_507
 SEND_NS_PER_BYTE = 8

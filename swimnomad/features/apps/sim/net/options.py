@@ -4,7 +4,7 @@ import socket
 import struct
 
 from swimnomad.features.apps.sim.net.messages import WINDOW_BYTES, TcpTimeouts
-from swimnomad.sim.host import RECEIVE_BUFFER_BYTES
+from swimnomad.sim.inbox import RECEIVE_BUFFER_BYTES
 
 _LEVELS = {
     socket.SOL_SOCKET: "SO_",

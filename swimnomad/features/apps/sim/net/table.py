@@ -21,7 +21,7 @@ from swimnomad.features.apps.sim.net.messages import (
 )
 from swimnomad.features.apps.sim.net.options import SocketOptions
 from swimnomad.features.apps.sim.net.state import SocketState, os_error
-from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES
+from swimnomad.sim.inbox import DATAGRAM_OVERHEAD_BYTES
 from swimnomad.sim.streams import EPHEMERAL_PORT, EPHEMERAL_PORTS
 from swimnomad.sim.world import GOSSIP_PORT
 

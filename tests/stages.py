@@ -12,7 +12,8 @@ from tests.needs import needs_of
 STAGE_PATHS = {
     # The protocol, the simulator, convergence, and every command end to end.
     "quick": (
-        *("protocol", "vectors", "nomad", "journal", "sim", "clusters", "cli"),
+        *("protocol", "vectors", "nomad", "journal", "sim", "clusters", "cli", "features/servers"),
+        "features/test_recorded_load.py",
         *("scenario/builtin", "scenario/facts", "scenario/running", "tools/*/test_*command.py"),
         *("properties/test_*_cluster.py", "properties/test_convergence.py"),
         "properties/test_serf_pool.py",

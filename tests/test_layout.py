@@ -17,7 +17,8 @@ UNUSED_BY_GOSSIP = re.compile(
     r"""swimnomad\.(
         nomad\.(?!config|gossip|timings)
         | protocol\.raft\.node
-        | sim\.(servers|nomad_clients|app\.function)
+        | features
+        | sim\.model\.
         | live
         | clusters\.(?!places$|places\.catalog$)  # The help of --attach lists the places.
         | scenario\.(files\.like|backends\.(?!sim|shared))

@@ -97,7 +97,7 @@ class LazyGroup(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the command summaries, grouped by section."""
         width = max(map(len, LINES))
-        sections = {"Start here": list(FIRST_COMMANDS)}
+        sections = {"Start here": [name for name in FIRST_COMMANDS if name in LINES]}
         for package, commands in SECTIONS.items():
             sections[HEADINGS[package]] = [one for one in commands if one not in FIRST_COMMANDS]
         for heading, names in sections.items():

@@ -18,7 +18,6 @@ from swimnomad.base.outputs import Output, check_outputs, has_content, write_out
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.features.apps.processes.application import Application
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.facts.events import CheckResult
@@ -51,6 +50,7 @@ from swimnomad.tools.report.page import make_page
 from swimnomad.tools.report.record import Ending, RunRecord
 from swimnomad.tools.report.recorder import header_of
 lazy from swimnomad.features.apps.keys import AppKeys
+lazy from swimnomad.features.apps.processes.application import Application
 
 KEYWORDS = (
     "nodes",

@@ -10,7 +10,6 @@ lazy import httpx
 
 from swimnomad.base.node_names import NodeResolver, RaftRoles
 from swimnomad.errors import UsageError
-from swimnomad.features.apps.processes.application import Application
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.aliases import renamed, role_names, uses_role_names
 from swimnomad.scenario.results.result import Result
@@ -22,6 +21,7 @@ from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import Script
 from swimnomad.tools.report.record import RecordLine
+lazy from swimnomad.features.apps.processes.application import Application
 
 type Call[**P, T] = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
 """An async method of `Playback`."""

@@ -5,12 +5,12 @@ from typing import cast
 
 from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
-from swimnomad.features.apps.processes.application import RecordedProcess
-from swimnomad.features.apps.processes.cluster import AppCluster
-from swimnomad.features.apps.sim.client import ClientProcess
-from swimnomad.features.apps.sim.net.messages import is_loopback
 from swimnomad.scripting.http import advance_until
 from swimnomad.sim.cluster import SimCluster
+lazy from swimnomad.features.apps.processes.application import RecordedProcess
+lazy from swimnomad.features.apps.processes.cluster import AppCluster
+lazy from swimnomad.features.apps.sim.client import ClientProcess
+lazy from swimnomad.features.apps.sim.net.messages import is_loopback
 
 LISTEN_SECONDS = 10.0
 """Time for which a node may be starting before it must have a port."""

@@ -21,8 +21,6 @@ from msgspec.structs import replace
 lazy import httpx
 
 from swimnomad.errors import UsageError
-from swimnomad.features.apps.checks import with_test_check
-from swimnomad.features.apps.processes.choice import application_of
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.launching.building import RunOptions
@@ -42,7 +40,9 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.scripting.sim_playback import SimPlayback, member_list
 from swimnomad.tools.report.record import RecordLine
+lazy from swimnomad.features.apps.checks import with_test_check
 lazy from swimnomad.features.apps.on_sim import AppBackend
+lazy from swimnomad.features.apps.processes.choice import application_of
 lazy from swimnomad.features.apps.processes.function import FunctionApp, Main
 lazy from swimnomad.features.apps.sim.member_list import Members
 lazy from swimnomad.scenario.backends.sim.backend import SimBackend

@@ -1,6 +1,5 @@
 """Emits hand-written events, for tests of the facts without a cluster."""
 
-from swimnomad.features.servers.leadership import LeadershipClaimed
 from swimnomad.protocol.cluster_events import SuspicionResolved, ViewChanged
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.facts.dict_tables import CorrectPairs
@@ -17,6 +16,7 @@ from swimnomad.scenario.facts.nodes import ClusterDeclared
 from swimnomad.scenario.facts.pair_watch import PairWatch
 from swimnomad.scenario.facts.stream import CheckInputs, EventStream
 from swimnomad.scenario.spec.targets import NodePlaces
+lazy from swimnomad.features.servers.leadership import LeadershipClaimed
 
 TIMING = ProbeTiming(interval=1.0, timeout=0.5, grace=10.0)
 

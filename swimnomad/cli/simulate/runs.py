@@ -22,7 +22,6 @@ from swimnomad.cli.simulate.run_options import echo_model_limits
 from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import UsageError
-from swimnomad.scenario.results.result import flat_fields
 lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
 lazy from swimnomad.cli.common.output import console
 lazy from swimnomad.cli.common.progress import run_progress
@@ -42,7 +41,7 @@ lazy from swimnomad.scenario.forecast import (
     speed_hints,
 )
 lazy from swimnomad.scenario.launching.building import RunOptions, launcher_of
-lazy from swimnomad.scenario.results.result import Result
+lazy from swimnomad.scenario.results.result import Result, flat_fields
 lazy from swimnomad.scenario.results.terminal import print_report
 lazy from swimnomad.scenario.run import run_scenario
 lazy from swimnomad.scenario.spec.capabilities import capabilities

@@ -35,7 +35,6 @@ from swimnomad.cli.simulate.run_options import (
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import UsageError
-from swimnomad.tools.sweep.settings import SettingError
 lazy from swimnomad.cli.simulate.batch_progress import (
     SLOW_SECONDS,
     batch_progress,
@@ -54,7 +53,7 @@ lazy from swimnomad.tools.sweep.grid import choose_grid
 lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
 lazy from swimnomad.tools.sweep.limit.text import limit_table
 lazy from swimnomad.tools.sweep.limit.values import Range, parse_range
-lazy from swimnomad.tools.sweep.settings import Setting
+lazy from swimnomad.tools.sweep.settings import Setting, SettingError
 lazy from swimnomad.tools.sweep.store import RunStore
 lazy from swimnomad.tools.sweep.sweep import Sweep
 

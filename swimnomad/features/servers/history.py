@@ -1,6 +1,6 @@
 """Client requests for reading and writing ACL tokens, and the history of their outcomes."""
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from enum import Enum
 from typing import Literal
 
@@ -11,6 +11,7 @@ from swimnomad.errors import UsageError
 from swimnomad.nomad.timings import HOLD_TIME
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.facts import Facts, FeatureTopic
+from swimnomad.scenario.facts.messages import ClientOperation, OperationOutcome
 from swimnomad.scenario.facts.topic import on
 
 ANSWER_TIME = HOLD_TIME + 3.0
@@ -36,6 +37,13 @@ class AccessOutcome(Enum):
     """The operation failed, and will never take effect."""
     UNKNOWN = "unknown"
     """The outcome is indeterminate: the operation may have taken effect, or may do so later."""
+
+
+_OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
+    AccessOutcome.DONE: "ok",
+    AccessOutcome.NOT_DONE: "failed",
+    AccessOutcome.UNKNOWN: "indeterminate",
+}
 
 
 class KeyAccess(Value, frozen=True):
@@ -139,13 +147,16 @@ class OperationStarted(RunEvent, frozen=True):
     is_misdirected: bool = False
 
 
-class OperationEnded(RunEvent, frozen=True):
+class OperationEnded(ClientOperation, frozen=True):
     """A client read or write on `server` ended with `access.outcome`; see `OperationStarted`."""
 
-    time: float
-    server: str
     access: KeyAccess
     number: int = 0
+
+    @property
+    def summary(self) -> tuple[float, Literal["read", "write"], OperationOutcome]:
+        """The start of the operation, its action and its outcome."""
+        return self.access.invoked, self.access.action.value, _OUTCOMES[self.access.outcome]
 
 
 class DataLossFound(RunEvent, frozen=True):

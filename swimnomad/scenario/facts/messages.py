@@ -274,3 +274,18 @@ class Messages:
     @on(LinksCounted)
     def _on_counted(self, event: LinksCounted) -> None:
         self.mtu_counts = event.mtu_counts
+
+
+OperationOutcome = Literal["ok", "failed", "indeterminate"]
+
+
+class ClientOperation(RunEvent, frozen=True):
+    """Base class for the events with which a feature reports the end of a client's operation."""
+
+    time: float
+    server: str
+
+    @property
+    def summary(self) -> tuple[float, Literal["read", "write"], OperationOutcome]:
+        """The start of the operation, its action and its outcome, as a record stores them."""
+        raise NotImplementedError

@@ -31,7 +31,7 @@ from statistics import median
 import msgspec
 
 from swimnomad.base.values import Value
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, figure_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
 
@@ -176,11 +176,11 @@ def _measures(
     yield "flaps", Unit.COUNT, attrgetter("flaps")
     yield "false positives", Unit.COUNT, attrgetter("false_positives")
     yield "failed members at the end", Unit.COUNT, attrgetter("failed_members")
-    yield "clients marked down", Unit.COUNT, attrgetter("clients_down")
-    yield "… while running", Unit.COUNT, attrgetter("running_clients_down")
-    yield "leader changes", Unit.COUNT, attrgetter("leader_changes")
-    yield "longest time without a leader", Unit.SECONDS, attrgetter("leaderless_s")
-    yield "longest write outage", Unit.SECONDS, attrgetter("write_outage_s")
+    yield "clients marked down", Unit.COUNT, partial(figure_of, field="clients_down")
+    yield "… while running", Unit.COUNT, partial(figure_of, field="running_clients_down")
+    yield "leader changes", Unit.COUNT, partial(figure_of, field="leader_changes")
+    yield "longest time without a leader", Unit.SECONDS, partial(figure_of, field="leaderless_s")
+    yield "longest write outage", Unit.SECONDS, partial(figure_of, field="write_outage_s")
     yield "messages sent by a node", Unit.RATE, lambda run: run.load.messages if run.load else None
     # Our real agents have Nomad's tags, even with the settings of a product that has others.
     has_same_tags = scenario.cluster.definition.has_nomad_core or scenario.cluster.raft

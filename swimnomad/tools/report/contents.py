@@ -12,24 +12,19 @@ import msgspec
 
 from swimnomad.base.prose import plural, times
 from swimnomad.base.quantiles import nearest_rank
-from swimnomad.features.servers.figures import WriteOutage
 from swimnomad.scenario.expect.flap_text import describe_cause, describe_fault
 from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.facts.messages import OperationOutcome
 from swimnomad.scenario.results.measures import Quantity
 from swimnomad.scenario.results.result import Detection, declared_figures
 from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.report.effects import Effect, effects_of, show_range
-from swimnomad.tools.report.record import (
-    LeadsLine,
-    OperationLine,
-    OperationOutcome,
-    RunRecord,
-    SuspicionLine,
-)
+from swimnomad.tools.report.record import LeadsLine, OperationLine, RunRecord, SuspicionLine
 from swimnomad.tools.report.recorder import OPERATIONS_MAX
 from swimnomad.tools.report.replay import Replay, names_of
+lazy from swimnomad.features.servers.figures import WriteOutage
 
 CURVES_MAX = 300
 Json = dict[str, object]
@@ -160,8 +155,8 @@ class _Contents:
 
     def _operations(self) -> Json:
         lines = [line for line in self._lines if isinstance(line, OperationLine)]
-        longest = self._field("write_outages", list[WriteOutage]) or []
-        outages = self._field("notable_write_outages", list[WriteOutage])
+        longest = self._outages("write_outages") or []
+        outages = self._outages("notable_write_outages")
         sentences = list(self._describe_outages(longest))
         if outages is None:
             outages = [outage for outage in longest if outage.outage_s >= NOTABLE_OUTAGE]
@@ -176,6 +171,10 @@ class _Contents:
                 for one in outages
             ],
         }
+
+    def _outages(self, name: str) -> list[WriteOutage] | None:
+        """Return a list of the result. Only a run with servers has items, and loads their type."""
+        return self._field(name, list[WriteOutage] if self._result.get(name) else list)
 
     def _describe_outages(self, longest: Sequence[WriteOutage]) -> Iterator[str]:
         if not longest:

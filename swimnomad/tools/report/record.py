@@ -13,13 +13,13 @@ import msgspec
 from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.events import Outcome
+from swimnomad.scenario.facts.messages import OperationOutcome
 
 VERSION = 1
 """The format version. Adding a kind of line or a trailing field does not change it."""
 
 Seen = Literal["alive", "suspect", "failed", "left", "none"]
 Transport = Literal["udp", "tcp"]
-OperationOutcome = Literal["ok", "failed", "indeterminate"]
 
 
 class Header(Value, frozen=True, rename={"version": "swimnomad-record"}):

@@ -1,7 +1,7 @@
 """Convert the events of a run into record lines and write them to a file."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime
 from itertools import chain
 from math import floor
@@ -14,7 +14,6 @@ import msgspec
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError, error_text
-from swimnomad.features.servers.history import AccessOutcome, KeyAccess, OperationEnded
 from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
@@ -46,6 +45,7 @@ from swimnomad.scenario.facts.events import (
     ShownPacket,
     StartedConverged,
 )
+from swimnomad.scenario.facts.messages import ClientOperation
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH, QueueDepthSeen
 from swimnomad.scenario.results.result import RunEnded, flat_fields
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -67,7 +67,6 @@ from swimnomad.tools.report.record import (
     NodeLine,
     OmittedLine,
     OperationLine,
-    OperationOutcome,
     OverLine,
     PoolLine,
     QueuesLine,
@@ -93,11 +92,6 @@ LOG_LINES_MAX = 10_000
 """Maximum number of application log lines of each level, so that errors are not crowded out."""
 TEXT_MAX = 300
 """Maximum length of a string in characters, because some strings come from the network."""
-_OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
-    AccessOutcome.DONE: "ok",
-    AccessOutcome.NOT_DONE: "failed",
-    AccessOutcome.UNKNOWN: "indeterminate",
-}
 _FILE_EVENTS = frozenset((RunStarted, TrafficSampled, PoolSampled, RunEnded, RunClosed))
 
 
@@ -147,8 +141,8 @@ class LineMaker:
             case ClaimRefuted(now, node, claim, accuser, incarnation):
                 refuter, source = number(now, node), self._number_or_name(accuser)
                 write(RefutesLine(_time(now), refuter, _text(claim), source, incarnation))
-            case OperationEnded(now, server, access):
-                self._write_operation(now, server, access)
+            case ClientOperation():
+                self._write_operation(event)
             case _:
                 self._write_rare(event)
 
@@ -254,15 +248,16 @@ class LineMaker:
         number = None if node is None else self._number(now, node)
         self._write(LeadsLine(_time(now), number, term, _text(region)))
 
-    def _write_operation(self, now: float, server: str, access: KeyAccess) -> None:
+    def _write_operation(self, event: ClientOperation) -> None:
         self._operations += 1
         if self._operations <= OPERATIONS_MAX:
+            invoked, action, outcome = event.summary
             line = OperationLine(
-                time=_time(access.invoked),
-                server=self._number(now, server),
-                action=access.action.value,
-                outcome=_OUTCOMES[access.outcome],
-                latency=round(now - access.invoked, 6),
+                time=_time(invoked),
+                server=self._number(event.time, event.server),
+                action=action,
+                outcome=outcome,
+                latency=round(event.time - invoked, 6),
             )
             self._write(line)
 

@@ -282,6 +282,8 @@ class Outcomes:
         def values(name: str) -> list[float]:
             if name == FAILED:
                 return list((1 - runs[rows, 0] - runs[rows, _column(UNKNOWN)]).tolist())
+            if name not in MEASURES:  # It belongs to a feature that is missing.
+                return [NEVER] * len(rows)
             return list(runs[rows, _column(name)].tolist())
 
         return Sample((rows + self.seeds[0]).tolist(), values, sorted(self._failed_checks[place]))
@@ -351,7 +353,7 @@ class Outcomes:
             WRITE_OUTAGE,
         )  # the last key has the highest priority
         known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
-        ranks = [-known[:, _column(name)] for name in order]
+        ranks = [-known[:, _column(name)] for name in order if name in MEASURES]
         return int(self.seeds[int(np.lexsort(ranks)[0])])
 
     def rows(self) -> Iterator[Mapping[str, CellValue]]:

@@ -1,4 +1,4 @@
-"""The Go program still gives the figures that `tests/sim/test_recorded_load.py` relies on."""
+"""The Go program still gives the figures for `tests/features/test_recorded_load.py`."""
 
 import pytest
 

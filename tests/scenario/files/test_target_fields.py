@@ -27,7 +27,7 @@ class NudgeStep(NodeStep, frozen=True, tag="nudge"):
 
 @pytest.fixture(autouse=True)
 def with_nudge(monkeypatch):
-    monkeypatch.setitem(STEPS, "nudge", NudgeStep)
+    monkeypatch.setitem(STEPS._found, "nudge", NudgeStep)
     DONE.clear()
 
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from swimnomad.features.servers.facts import RaftStates
 from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.launching.building import NO_JOURNAL
 from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.running.playing import Player
+lazy from swimnomad.features.servers.facts import RaftStates
 
 
 def run_with_silence(check, state, seconds, steps="[]"):

@@ -24,8 +24,8 @@ from swimnomad.tools.explore.repertoire import RECOVERY_FAULTS
 from swimnomad.tools.explore.search import schedule_of, search
 from swimnomad.tools.explore.trial import run_trial
 from swimnomad.tools.explore.verdict import doubts
+from tests.features.servers.sim.server_regions import Region, refusal
 from tests.protocol.raft import raft_sabotage as sabotage
-from tests.sim.server_regions import Region, refusal
 from tests.tools.explore import undone_fixes
 
 ROOT = Path(__file__).parents[3]

@@ -11,10 +11,10 @@ from reproduce.load.cases import CASES, Steady
 from reproduce.load.simulated import simulate
 from reproduce.load.tables import agreement, recorded_runs
 from swimnomad.products.catalog import product_named
+from tests.features.test_updates import BOTH, run
 from tests.interop.oracle.churn import rows_of
 from tests.interop.oracle.recorded import UPDATES_PATH, recorded_figures
 from tests.interop.oracle.updates import SMALL_CASES, simulated_figures
-from tests.scenario.gossip.test_updates import BOTH, run
 
 RECORDED = recorded_runs()
 TRAFFIC = (cases.BYTES, cases.CONNECTIONS)

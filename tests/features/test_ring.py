@@ -11,7 +11,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.rollouts import rollout_outcome
 from swimnomad.tools.batch.runs_summary import harm_sentences
 from swimnomad.tools.batch.sample import sample_of
-from tests.scenario.gossip.test_updates import BOTH, outcomes, run
+from tests.features.test_updates import BOTH, outcomes, run
 
 QUICK = "heartbeat_period: 2s, heartbeat_timeout: 10s"
 

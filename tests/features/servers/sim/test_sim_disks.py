@@ -15,7 +15,7 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration
-from tests.sim.server_regions import Region, refusal
+from tests.features.servers.sim.server_regions import Region, refusal
 
 
 def new_disk(seed: int = 1) -> Disk:

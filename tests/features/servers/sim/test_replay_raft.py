@@ -11,7 +11,7 @@ from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema
 from swimnomad.journal.writer import Journal
 from swimnomad.sim.host_faults import set_clock_rate
-from tests.sim.server_regions import Region
+from tests.features.servers.sim.server_regions import Region
 
 SETTINGS = RaftSettings(
     multiplier=0.3,

@@ -12,7 +12,7 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.server_core.view import voter_problem
 from swimnomad.nomad.state.commands import Written
 from swimnomad.sim.cluster import node_id_of, server_settings
-from tests.sim.server_regions import Region
+from tests.features.servers.sim.server_regions import Region
 
 # The settings of docker-compose.yml.
 AUTOPILOT = AutopilotConfig(cleanup_dead_servers=False, server_stabilization_time=2.0)

@@ -7,7 +7,7 @@ from swimnomad.features.servers.sim.server import SimServer
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.protocol.raft.events import CaughtUp, EntriesLost
 from swimnomad.sim.cluster import NodeSpec
-from tests.sim.server_regions import Region, write_of
+from tests.features.servers.sim.server_regions import Region, write_of
 
 
 def has(server: SimServer, name: str) -> bool:

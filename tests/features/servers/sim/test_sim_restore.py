@@ -3,7 +3,7 @@
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.features.servers.sim.server import SimServer
-from tests.sim.server_regions import Region, refusal
+from tests.features.servers.sim.server_regions import Region, refusal
 
 
 def names(server: SimServer) -> list[str]:

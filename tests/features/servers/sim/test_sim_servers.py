@@ -21,7 +21,7 @@ from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.sim.cluster import NodeSpec, SimCluster
 from swimnomad.sim.host_faults import set_clock_rate, starve
 from swimnomad.sim.world import World
-from tests.sim.server_regions import Region, refusal
+from tests.features.servers.sim.server_regions import Region, refusal
 from tests.sim.test_sim_cluster import journal_hash as gossip_journal_hash
 
 
@@ -292,10 +292,10 @@ def journal_hashes(seed: int) -> list[str]:
 def test_journal_is_independent_of_process_and_hash_seed() -> None:
     expected = journal_hashes(7)
     assert not set(journal_hashes(8)) & set(expected)
-    code = "from tests.sim.test_sim_servers import journal_hashes; print(*journal_hashes(7))"
+    code = f"from {__name__} import journal_hashes; print(*journal_hashes(7))"
     found = subprocess.run(
         [sys.executable, "-c", code],
-        cwd=Path(__file__).parents[2],
+        cwd=Path(__file__).parents[4],
         env={**os.environ, "PYTHONHASHSEED": "77"},
         capture_output=True,
         text=True,

@@ -10,7 +10,7 @@ from swimnomad.nomad.state.commands import encode_command
 from swimnomad.protocol.raft.eligibility import NOT_ADMITTED, GuardedEligibility
 from swimnomad.protocol.raft.events import VoteFailed
 from swimnomad.sim.host_faults import set_clock_rate
-from tests.sim.server_regions import Region, refusal, write_of
+from tests.features.servers.sim.server_regions import Region, refusal, write_of
 from tests.tools.explore import undone_fixes
 
 BEFORE_THE_ELECTION = 0.5

@@ -5,7 +5,7 @@ import pytest
 from swimnomad.features.servers.sim.settings import RaftSettings
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.sim.cluster import NodeSpec
-from tests.sim.server_regions import Region
+from tests.features.servers.sim.server_regions import Region
 
 BY_ID = RaftSettings(protocol=3)
 MOVED_SECONDS = 120.0

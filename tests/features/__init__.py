@@ -1,0 +1,1 @@
+"""Tests of the features. Those of applications are in `tests/apps`."""

@@ -44,6 +44,8 @@ x-client: &client
 
 services:
   # Bootstraps the region with the first two servers that it meets. The leader adds the others.
+  # Only one server of a region bootstraps, because their number varies, and too low a
+  # `bootstrap_expect` on several can elect two leaders. It first asks whether a cluster exists.
   s1:
     <<: *base
     build: .

@@ -238,7 +238,7 @@ def fault_looks() -> str:
 
 def flat_names() -> str:
     """Return the stub that gives the fields of the features as attributes of a result."""
-    imports, lines = {"from swimnomad.base.names import Value"}, []
+    imports, lines = {"from swimnomad.base.values import Value"}, []
     for kind in all_figures():
         for name, hint in typing.get_type_hints(kind).items():
             text = type_repr(hint)

@@ -3,6 +3,8 @@
 Start with `Cluster`; docs/reference/python.md lists all names. They are imported on first use,
 so that the command line starts quickly.
 
+Nothing inside the package may import those names from here.
+
 This marker keeps pytest from warning if the module was imported before pytest started:
 PYTEST_DONT_REWRITE
 """

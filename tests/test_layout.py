@@ -12,7 +12,7 @@ from tests.test_docs import tracked
 ROOT = Path(__file__).resolve().parent.parent
 
 DIRECTORY_FILES_MAX = 35
-RUN_MODULES_MAX = 326
+RUN_MODULES_MAX = 322
 UNUSED_BY_GOSSIP = re.compile(
     r"""swimnomad\.(
         nomad\.(?!config|gossip|timings)

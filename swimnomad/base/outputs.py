@@ -7,6 +7,13 @@ replaces nothing is written in place instead, so that a killed process leaves wh
 
 A symbolic link is followed and kept. Pipes, terminals and this process's own descriptors, such as
 `/dev/stdout`, are written to directly, because they hold nothing that could be lost.
+
+The content of a file proves nothing, because users quote, extend and collect our outputs. A file
+without a seal is renamed rather than refused, since it may be the output of an earlier release, or
+come from a CI cache. A command passes its destinations to `check_outputs` before it starts.
+
+Nothing is masked here, because a pattern could damage the hashes and the encoded data in a page or
+a journal. Callers use `redaction.py` first.
 """
 
 import errno

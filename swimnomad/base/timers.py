@@ -1,6 +1,7 @@
 """The timer effects and the timer input that all cores share.
 
-A timer is a hashable key that names what it was set for. Each core has its own type of key.
+A timer is a hashable key that names what it was set for, so a stale timer is harmless. Each core
+has its own type of key.
 """
 
 from typing import final

@@ -2,6 +2,10 @@
 
 A fault is written down before it is injected, and crossed out after it is undone. So the ledger of
 a killed command may list too much, but never too little.
+
+The ledger has one owner at a time. The lab only watches a cluster; for an action it takes the lock
+of a run, and only if the ledger has no faults. With an owner for each entry, the checks of one run
+would judge the faults of another.
 """
 
 import fcntl

@@ -1,4 +1,7 @@
-"""The one interface through which a node's program is observed, wherever it runs."""
+"""The one interface through which a node's program is observed, wherever it runs.
+
+Products and the user's commands only configure it.
+"""
 
 import secrets
 from abc import ABC, abstractmethod

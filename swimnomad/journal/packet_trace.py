@@ -3,6 +3,9 @@
 A packet has arrived if its receiver's journal lines have the same bytes. The trace therefore lags
 behind the journal, until every packet has had time to arrive. The journal of a real agent has
 only one node, so the fate of the packets that it sends is unknown.
+
+A running simulation makes its trace from the same lines, so `run --packets` and `replay --packets`
+agree.
 """
 
 import math

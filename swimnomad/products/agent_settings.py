@@ -59,7 +59,7 @@ RING_TYPES: Mapping[str, Any] = frozendict(
         "unregister_on_shutdown": bool,
     }
 )
-"""The type of each setting of dskit's hash ring; see `ring.py`."""
+"""The type of each setting of dskit's hash ring; see `features/ring`."""
 DSKIT_TYPES: Mapping[str, Any] = frozendict({**RING_TYPES, "randomize_node_name": bool})
 """The type of each setting that only Loki, Mimir and Tempo have."""
 AGENT_TYPES: Mapping[str, Any] = frozendict(

@@ -1,6 +1,8 @@
 """`Cluster`, the class that a Python script uses.
 
 `opening.py` chooses its driver, and a `Session` executes the calls that advance the run.
+
+The calls are recorded as a scenario, and their arguments pass through the loader of files.
 """
 
 import html

@@ -1,4 +1,4 @@
-"""What `servers/budget.py` reports, for code that must not import the servers."""
+"""What `features/servers/sim/budget.py` reports, for code that must not import the servers."""
 
 from typing import NamedTuple
 

@@ -5,7 +5,8 @@ timers; see `rest.py`. The schedule is then nearly empty, so time passes at no c
 when that unrest is due, or as soon as anything happens to any host. Each core then catches up on
 its timers, in their original phase.
 
-Raft servers take longer to settle, so they join a jump later; see `LateSleepers`.
+Raft servers take longer to settle, so they join a jump later; see `LateSleepers`. They and Nomad's
+clients have their clocks stopped, so their cores know nothing of skipping.
 
 The end of a jump need not be known in advance. A run therefore does not depend on its checks, or
 on how a caller divides its waits.

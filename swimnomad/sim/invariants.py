@@ -50,11 +50,12 @@ pick one of them. Such a split postpones agreement, up to `MEAN_WAITS` times the
 Labels. A node with a different label rejects every message, so its former peers must treat it as
 gone: it is not part of any chain, must not be listed as alive, and may be declared dead.
 
-Raft invariants are in `servers/invariants.py`. Set `Servers.report` to `Invariants.report` to
-collect their violations here.
+Raft's invariants are in `features/servers/sim/invariants.py`, and report their violations here.
 
 The checks use no randomness and send no input. They do not wrap or replace a core either: each host
 calls an `Inspector` after a step, so all other code sees the same objects with and without them.
+
+They take a fifth of the run time, so only the `invariants` check and `explore` switch them on.
 """
 
 import math
@@ -113,7 +114,7 @@ RAFT_INVARIANTS = (
     "certainly-not",
     "fresh-reads",
 )
-"""The invariants that `servers/invariants.py` checks."""
+"""The invariants that `features/servers/sim/invariants.py` checks."""
 NEED_CALM = ("false-death", "agreement")
 """The invariants that only a cluster without faults can violate."""
 INVARIANTS = (

@@ -5,6 +5,10 @@ its own state, so nothing else needs to know its timers. A part that does not an
 
 Rest must be permanent: a part that has reported it does so at any later time, unless a step or
 another part disturbs it. So routine work is no unrest, even while it is in progress.
+
+A formula only says when a part without progress is given up. Predicting rest from the facts of a
+run would be wrong for each feature that the prediction does not know. Real agents cannot report, so
+their parts wait for a quiet period.
 """
 
 import math

@@ -4,8 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.features.apps.sim.turns import Log
-from swimnomad.scenario.running.repeatability import KEPT_BYTES, Trace
+from swimnomad.scenario.running.repeatability import KEPT_BYTES, LOGGED, Trace
 from tests.apps.support import program, scenario_file
 
 pytestmark = [pytest.mark.live, pytest.mark.usefixtures("workspace")]
@@ -68,7 +67,7 @@ def test_other_backends_are_refused(cli):
 def difference(*lines):
     traces = Trace(), Trace()
     for trace, line in zip(traces, lines, strict=True):
-        trace.add(1.0, "node-1", Log("INFO", "output", line))
+        trace.add(1.0, "node-1", LOGGED, line.encode())
     return traces[0].first_difference(traces[1])
 
 

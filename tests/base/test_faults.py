@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.base import faults
+from swimnomad.base import fault_table
 from swimnomad.base.fault_json import EXAMPLE, fault_from_json, fault_to_json
 from swimnomad.base.fault_table import FAULTS_MAX, Delivery, FaultTable
 from swimnomad.base.faults import (
@@ -349,7 +349,7 @@ def test_trace_is_replayed_per_host_in_order_or_shuffled() -> None:
 
 
 def test_hosts_over_limit_share_link_state(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(faults, "LINES_MAX", 2)
+    monkeypatch.setattr(fault_table, "LINES_MAX", 2)
     table = table_of(LinkFault(burst=Burst(0.5, 0.5)))
     for number in range(50):
         table.deliveries("udp", False, f"10.0.0.{number}", DATA, random.Random(1))

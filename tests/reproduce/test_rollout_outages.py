@@ -2,7 +2,6 @@
 
 import json
 
-import msgspec
 import pytest
 
 from reproduce.kubernetes.rollouts import longest_outage
@@ -13,7 +12,7 @@ from swimnomad.scenario.run import run_scenario
 
 def simulated(cluster, rollout):
     text = f"cluster: {{{cluster}, start: converged}}\nsteps: [rollout: {{{rollout}}}]"
-    return json.loads(msgspec.json.encode(run_scenario(load_text(text), options=NO_JOURNAL)))
+    return json.loads(run_scenario(load_text(text), options=NO_JOURNAL).to_json())
 
 
 def test_outage_of_a_ring_is_the_longest_one_and_not_their_sum():

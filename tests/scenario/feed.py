@@ -15,6 +15,7 @@ from swimnomad.scenario.facts.lists import ConvergenceTracked, ListsDescribed
 from swimnomad.scenario.facts.nodes import ClusterDeclared
 from swimnomad.scenario.facts.pair_watch import PairWatch
 from swimnomad.scenario.facts.stream import CheckInputs, EventStream
+from swimnomad.scenario.spec.features import FEATURES
 from swimnomad.scenario.spec.targets import NodePlaces
 lazy from swimnomad.features.servers.leadership import LeadershipClaimed
 
@@ -38,7 +39,7 @@ class Feed(EventStream):
     """Running nodes, which report their suspicions if `traces` is true."""
 
     def __init__(self, names, *, labels=None, is_converged=True, traces=False):
-        super().__init__(TIMING)
+        super().__init__(TIMING, features=FEATURES)
         self.checker, labels = Watches(), labels or {}
         self.correct = CorrectPairs(self.facts.lists, self.facts.nodes)
         regions = dict.fromkeys(names, "eu")

@@ -2,6 +2,9 @@
 
 Text from a file, a log or a peer could otherwise control the terminal. `main` wraps the standard
 streams, so commands print such text as it is. Colours need the console of `rich_console.py`.
+
+Line breaks pass. Text that must stay on one line, or whose width matters, goes through `echo_line`,
+`echo_wrapped` or `echo_table`.
 """
 
 import re

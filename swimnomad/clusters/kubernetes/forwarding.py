@@ -1,4 +1,7 @@
-"""Reaches the HTTP APIs of pods through `kubectl port-forward`, without a route to them."""
+"""Reaches the HTTP APIs of pods through `kubectl port-forward`, without a route to them.
+
+`kubectl get --raw` would be simpler, but cannot send a token header.
+"""
 
 import re
 import subprocess

@@ -3,6 +3,9 @@
 swimnomad's agent reports the start and the end of every suspicion. The log of another program shows
 only the suspicions that it raises itself, and not their refutation. A logged suspicion therefore
 ends when its subject logs a refutation, or when it would have timed out.
+
+The observer does no I/O. A run feeds it from the nodes that it knows, and `record --address` from
+the agents that it discovers.
 """
 
 from collections import defaultdict

@@ -75,6 +75,7 @@ class _Program:
         targets = [each for each in (log_file_of(self._config), syslog_of(self._config)) if each]
         try:
             # Leave SIGPIPE ignored (Python's default): every broken socket raises it.
+            # During a graceful leave, Nomad would take it for a second signal.
             with writing_to(targets, self._log), trio.open_signal_receiver(*GO_NAMES) as signals:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._console.out.serve)

@@ -6,6 +6,10 @@ needs no lock, and the journal records its inputs in exactly the order it handle
 Commands and stream events pass through a bounded inbox to the endpoint's task. UDP packets and
 timers, which are all that an idle member handles, are fed to the core by the task that notices
 them, because switching tasks costs as much as handling them. They never overtake the inbox.
+
+When the inbox is full, packets are dropped and counted, and the senders of other inputs wait.
+Sockets are read before overdue timers fire. Otherwise, after a pause, unread acks would look like
+timeouts. A TCP connection that a fault blocks is held, and not reset.
 """
 
 import math

@@ -8,6 +8,9 @@ Deferrable timers are rationed. If 300 newly joined nodes all gossip in one iter
 loop, that iteration takes a second. A ping and its ack need four iterations, so probes fail, and
 the suspicions cause more gossip. With only a few gossip ticks per iteration, gossip uses the spare
 time and probes are answered promptly.
+
+A cancelled timer wakes nothing. A wake-up costs more than the core's own work, so embedded members
+also round their periodic timers, but not their timeouts, to at most 0.2 s.
 """
 
 import heapq

@@ -2,6 +2,10 @@
 
 The child's standard input is a socket, which the kernel closes when the parent exits. A script's
 worker drives its cluster over that socket. Any other run starts a cleaner, which only waits.
+
+When the socket closes, a cleaner stops the agents, removes the containers, or undoes the faults in
+the ledger. An agent starts only after its PID is stored, so the cleaner misses none. The run itself
+stays in the caller's process, which has the observers and the lock of an attached cluster.
 """
 
 import logging

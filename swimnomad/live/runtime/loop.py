@@ -1,6 +1,9 @@
 """The event loop, as the HTTP application, the log and the event streams use it.
 
 It is trio, except while a simulated node runs that code in virtual time.
+
+The simulator's event heap then resumes the handlers, because trio cannot nest in a script's own
+event loop. So a handler waits only through this module, and never through trio.
 """
 
 import math

@@ -5,6 +5,9 @@ succeed on all members before the next. A member that missed the first could not
 after the second, and would soon be declared dead. For the same reason, a node sends a key query
 only after its earlier ones have finished: gossip does not keep their order.
 
+If the agent has a keyring file, a change is saved before it is acknowledged. The core does this
+through a callback from its driver, and not through an effect.
+
 Source: serf v0.9.5, serf/keymanager.go, internal_query.go.
 """
 

@@ -1,4 +1,8 @@
-"""Timer keys of the Serf layer. Setting a timer replaces any timer with an equal key."""
+"""Timer keys of the Serf layer. Setting a timer replaces any timer with an equal key.
+
+Idle time is skipped by withholding periodic timers. A new periodic timer must be listed in
+`ROUTINE_TIMERS`, or the gossip is never at rest.
+"""
 
 from typing import Final
 

@@ -1,4 +1,8 @@
-"""Unpacks UDP packets, skips their stale messages, and passes the others to their handlers."""
+"""Unpacks UDP packets, skips their stale messages, and passes the others to their handlers.
+
+Packets are handled in arrival order, without memberlist's two handoff queues. The messages within a
+packet are handled in memberlist's order; see `docs/explanation/safe-rules.md`.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final

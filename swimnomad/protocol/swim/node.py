@@ -308,7 +308,8 @@ class SwimNode:
     def note_connected(self, stream: Stream) -> None:
         """Count the bytes of an outbound stream's request. A driver calls this once it connects.
 
-        This changes only counters, so it is not an input, and a journal does not record it.
+        This changes only counters, so it is not an input, and a journal does not record it. As an
+        input, it would wait in a paused or starved process, and the counts would lag behind.
         """
         self._streams.note_connected(stream)
 

@@ -7,6 +7,8 @@ exactly what Go accepts. Bytes after the end code are ignored.
 Python's standard library has no LZW. Both directions are optimized for speed: they operate on large
 integers instead of single bits, and the encoder does two list lookups per byte.
 
+The decoder reads untrusted input, so unlike the encoder it has no version in C.
+
 Source: Go's compress/lzw, writer.go, reader.go.
 """
 

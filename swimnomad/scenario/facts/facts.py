@@ -3,6 +3,9 @@
 The facts are a function of the run's events: what the steps did, and what the nodes reported.
 `EventStream` is the only caller of `Facts.apply`. Checks and results only read the topics,
 whatever the backend.
+
+The facts hold no callbacks. A part of the run that must react to an event, such as the restart of a
+program that has exited, listens to the stream.
 """
 
 from collections.abc import Callable, Container

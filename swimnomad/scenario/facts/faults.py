@@ -2,6 +2,9 @@
 
 Both start with an accusation: a failed probe, whose suspicion then spreads. A fault is a possible
 cause only if it was in effect between that probe and the event.
+
+A time window after each fault would be simpler, but would hide the false positives that other
+faults cause in it.
 """
 
 import math

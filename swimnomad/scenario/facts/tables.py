@@ -2,6 +2,9 @@
 
 `DictTables` answers them for `sim` and for real agents, which report each change. The model reports
 its changes in batches, and answers from its arrays.
+
+A copy of each list would cost more than the model itself. For the same reason, only the changes
+that start or end a flap pass through the facts one by one, and the others are counted.
 """
 
 from collections.abc import Collection, Iterable, Mapping

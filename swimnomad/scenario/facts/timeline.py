@@ -3,6 +3,10 @@
 The topics log each edit of their tables, and the checker logs each input of the running checks. To
 start a check late, the tables are rewound in place, the check starts as it would have then, and the
 edits are applied again. Only the new check gets the inputs, and no node takes part.
+
+Copying the lists at each step would take quadratic memory, and miss the statuses in between. If a
+check needs more than this log, the simulator repeats the run. Real agents are asked from then on,
+or refuse the check.
 """
 
 from collections.abc import Iterator, MutableMapping

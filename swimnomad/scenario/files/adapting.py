@@ -3,6 +3,9 @@
 The file as it is written is the reference. Its typed values decide what changes. The new values
 are written to a copy of its YAML nodes before the other values of `--set` apply, so those are taken
 literally, and the result is validated like any file.
+
+The file is loaded again, because defaults depend on the size and the product. Formulas in the files
+would be harder to read, and each would need its own test.
 """
 
 import math

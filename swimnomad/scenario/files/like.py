@@ -1,4 +1,7 @@
-"""Puts a running cluster in place of a scenario's own, for the simulator. This is `--like`."""
+"""Puts a running cluster in place of a scenario's own, for the simulator. This is `--like`.
+
+It edits the YAML nodes of the file, so `--set` and validation work as on any other file.
+"""
 
 from collections.abc import Iterator
 

@@ -13,7 +13,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import OutOfRange, UsageError
 from swimnomad.scenario.files.document import Document, show
-from swimnomad.scenario.files.scalars import QUANTITIES, parse_or
+from swimnomad.scenario.spec.scalars import QUANTITIES, parse_or
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration, parse_share
 
 LATENCIES: dict[str, tuple[str, str]] = {

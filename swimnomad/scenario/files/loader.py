@@ -30,7 +30,6 @@ from swimnomad.scenario.files.document import show
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.programs import names_programs
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.files.scalars import parse_or
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -38,6 +37,7 @@ from swimnomad.scenario.spec.initial_conditions import Adaptation, AttachedClust
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings, Targets
+from swimnomad.scenario.spec.scalars import parse_or
 from swimnomad.scenario.spec.units import is_duration, parse_duration
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation

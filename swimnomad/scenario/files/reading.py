@@ -31,7 +31,9 @@ from swimnomad.products.product import Product
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.document import Document, show
 from swimnomad.scenario.files.errors import Errors, read_each
-from swimnomad.scenario.files.scalars import (
+from swimnomad.scenario.spec.problem import fields_of
+from swimnomad.scenario.spec.quantities import Share
+from swimnomad.scenario.spec.scalars import (
     QUANTITIES,
     SCALARS,
     parse_count,
@@ -39,8 +41,6 @@ from swimnomad.scenario.files.scalars import (
     parse_key,
     parse_product,
 )
-from swimnomad.scenario.spec.problem import fields_of
-from swimnomad.scenario.spec.quantities import Share
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 lazy from swimnomad.scenario.files.link_values import read_bandwidth, read_latency
 

@@ -8,6 +8,10 @@ instead.
 Each step and check validates its own arguments; this module has the rules that they share. Rules
 yield errors by dotted name, and the loader adds line numbers. They are applied in file order, so a
 step can refer to nodes and IDs that an earlier step introduced.
+
+The limits on nodes are checked twice, by one function. Validation advances a count step by step,
+and refuses what is certain. A step checks again when it runs, because random targets and
+overlapping replacements are known only then.
 """
 
 import re

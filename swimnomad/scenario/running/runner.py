@@ -3,6 +3,11 @@
 Files, scripts, the lab and served clusters submit steps to a `Run`. Its `RunLoop` owns the time,
 its `Checker` evaluates the checks, and its `StepLog` records the outcomes. `playing.py` submits the
 steps of a file, and `reporting.py` assembles the result.
+
+There is no further common class for interactive runs, because each passes time in its own way. A
+script waits in one task, whose order must match that of its saved file. The lab advances in slices
+of CPU time, beside the steps of its scenario. A served cluster follows the real clock, never
+rewinds, and usually keeps no record.
 """
 
 import math

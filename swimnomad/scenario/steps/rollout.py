@@ -1,4 +1,7 @@
-"""The step that restarts nodes as an orchestrator does. `rollout_driver.py` executes it."""
+"""The step that restarts nodes as an orchestrator does. `rollout_driver.py` executes it.
+
+A rollout runs as plain steps, so checks, records and journals need not know it.
+"""
 
 import math
 from collections.abc import Mapping

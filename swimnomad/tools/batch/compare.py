@@ -18,6 +18,9 @@ The tolerances cover only the overhead of a real machine:
 
 A difference that recurs with another seed is a bug in the simulator or the agents. Fix it rather
 than widening a tolerance.
+
+Each cluster first settles for five seconds, and its nodes have different ages, so that simulated
+and real runs are comparable.
 """
 
 import math

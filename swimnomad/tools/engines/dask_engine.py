@@ -6,6 +6,9 @@ adaptive cluster sizes itself by that backlog.
 When a worker dies, Dask retries its pieces on other workers, up to four times. A piece that fails
 all four may merely have shared a worker with the faulty one. Its jobs are therefore retried one by
 one with nothing else running, and the job that still kills its workers is reported.
+
+Short jobs travel in batches of half a second, because a task costs 20 ms. Workers verify a digest
+of the simulator's code.
 """
 
 import math

@@ -3,6 +3,9 @@
 The texts of a lesson describe one run. After an action or a setting that the lesson has not asked
 for, they may be false, and the next pause point may never come. The lesson is then on hold until
 that change is undone.
+
+No change counts as harmless, because the texts name nodes and times. Conditions are tested every 50
+ms of simulated time, so a lesson stops at the same moments at any speed.
 """
 
 import itertools

@@ -1,4 +1,8 @@
-"""A lab session on the simulator, with adjustable speed, rewind and replay."""
+"""A lab session on the simulator, with adjustable speed, rewind and replay.
+
+Each action is a scenario step at a whole millisecond, so a session can be replayed. A rewind
+replays from the seed, which is simpler than a snapshot and fast enough.
+"""
 
 import math
 from collections import deque

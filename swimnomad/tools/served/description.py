@@ -1,4 +1,8 @@
-"""What a local cluster consists of: the `cluster` and `network` of a scenario, without steps."""
+"""What a local cluster consists of: the `cluster` and `network` of a scenario, without steps.
+
+The scenario loader reads it, as for `run`. This module only applies flags, and adds the rules of a
+local cluster.
+"""
 
 import re
 from collections.abc import Mapping

@@ -12,6 +12,7 @@ from swimnomad.scenario.files.real_programs import as_configured, for_simulator,
 from swimnomad.scenario.files.schema import scenario_schema
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.launching.agents import HostsLauncher
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.tune.targets import read_targets
@@ -84,13 +85,13 @@ def test_profile_maps_to_supported_consul_settings():
         "probe_timeout": 0.2,
         "gossip_interval": 0.1,
     }
-    assert "except for tcp_timeout, indirect_checks" in program_notes(scenario, "hosts")[1]
+    assert "except for tcp_timeout, indirect_checks" in program_notes(scenario)[1]
 
 
 def test_default_timings_do_not_override_product_defaults():
     scenario = built_in("gc-pause", "alertmanager")
     assert as_configured(scenario).cluster.overrides == {}
-    assert program_notes(scenario, "hosts") == [
+    assert program_notes(scenario) == [
         "The nodes ran Alertmanager, started with log.level = debug."
     ]
 
@@ -99,7 +100,7 @@ def test_simulator_uses_fixed_nomad_timings():
     scenario = built_in("kill-one", "nomad")
     cluster = for_simulator(scenario).cluster
     assert (cluster.product, cluster.profile, cluster.program) == ("nomad", "wan", None)
-    assert "local profile was not applied" in program_notes(scenario, "hosts")[1]
+    assert "local profile was not applied" in program_notes(scenario)[1]
 
 
 def test_program_definitions_round_trip():
@@ -204,9 +205,7 @@ def test_cli_requires_permission_to_run_commands(cli, tmp_path, words, error):
 def test_tune_validates_against_the_specified_product(monkeypatch, tmp_path, given, program):
     checked = []
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr(
-        "swimnomad.cli.simulate.tune_files.check_machine", lambda _, one: checked.append(one)
-    )
+    monkeypatch.setattr(HostsLauncher, "check_machine", lambda _, one: checked.append(one))
     targets = read_targets(None, {"members": "5", "detect-within": "9s", **given})
     assert check_real(targets, "hosts").program == program
     assert checked[0].cluster.main_program.product == (program or "swimnomad")

@@ -8,6 +8,7 @@ import yaml
 from swimnomad import Simulation
 from swimnomad.errors import ConfigError
 from swimnomad.products.agent_settings import DSKIT_TYPES
+from swimnomad.scenario.backends.sim import limits as sim_limits
 from swimnomad.scenario.files import capacity
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.launching.building import NO_JOURNAL
@@ -120,8 +121,8 @@ def test_run_stops_at_a_limit_that_validation_cannot_foresee(monkeypatch, steps)
 
 def test_memory_is_guarded_in_a_cluster_that_has_grown(monkeypatch):
     scenario = load("cluster: {nodes: 3}", "start: 13")
-    monkeypatch.setattr(capacity, "SMALL", 10)
-    monkeypatch.setattr(capacity, "free_bytes", lambda: 0)
+    monkeypatch.setattr(sim_limits, "SMALL", 10)
+    monkeypatch.setattr(sim_limits, "free_bytes", lambda: 0)
     result = run_scenario(scenario, 1, NO_JOURNAL)
     assert "memory is running out" in result.checks[0].measured
 

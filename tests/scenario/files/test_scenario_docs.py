@@ -13,7 +13,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.reference import with_tables
 from swimnomad.scenario.files.validate_form import EXPECT_KEYS, STEP_KEYS, TOP_KEYS
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import cluster_fields
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.steps import STEPS
@@ -28,7 +28,7 @@ WORDS = {**STEPS, **CHECKS}
 def test_generated_tables_are_up_to_date() -> None:
     assert with_tables(TEXT) == TEXT, "run `make generate`"
     tables = "".join(re.findall(r"<!-- (?:steps|checks)(.*?)<!-- end -->", TEXT, re.DOTALL))
-    assert re.findall(r"^\| `(.*?)` ", tables, re.MULTILINE) == list(WORDS)
+    assert sorted(re.findall(r"^\| `(.*?)` ", tables, re.MULTILINE)) == sorted(WORDS)
 
 
 @pytest.mark.parametrize("word", WORDS)
@@ -54,7 +54,7 @@ def test_every_key_is_documented() -> None:
         *STEP_KEYS,
         *EXPECT_KEYS,
         *conditions(),
-        *(field.encode_name for field in msgspec.structs.fields(ScenarioCluster)),
+        *cluster_fields(),
         *(field.encode_name for field in msgspec.structs.fields(NetworkSpec)),
     ]
     assert [key for key in keys if f"`{key}" not in TEXT and f"\n{key}:" not in TEXT] == []

@@ -19,6 +19,7 @@ from swimnomad.tools.batch.compare import (
     compare,
     show_cell,
 )
+from tests.figures import with_fields
 
 SCENARIO = load_text(
     """\
@@ -93,7 +94,7 @@ def test_time_must_be_within_half_a_second_of_the_simulated_range(
 def test_availability_is_compared() -> None:
     def failover(seconds: float) -> Result:
         figures = {"leader_changes": 1, "leaderless_s": seconds, "write_outage_s": seconds + 0.5}
-        return msgspec.structs.replace(run(), failed_members=1, **figures)
+        return with_fields(run(), failed_members=1, **figures)
 
     found = compare_runs([failover(1.2), failover(1.9)], failover(12.0))
     differing = [row.name for row in found.rows if row.cells["live"].differs]

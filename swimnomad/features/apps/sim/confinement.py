@@ -1,4 +1,9 @@
-"""Keeps C extensions off the real network, on Linux. The hooks reach only Python code."""
+"""Keeps C extensions off the real network, on Linux. The hooks reach only Python code.
+
+A function runs on a thread with a seccomp filter. A filter cannot be removed, so the caller's
+thread gets it only in a forked child that ends with the run. A network namespace could be left
+again, but only by root.
+"""
 
 import ctypes
 import errno

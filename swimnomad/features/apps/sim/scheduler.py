@@ -2,7 +2,7 @@
 
 The main thread is a greenlet on the simulator's thread, and the others are real threads that wait
 for their turn. A thread runs until it blocks or offers a switch. Then the scheduler picks one of
-the ready threads at random.
+the ready threads at random. Switching to a greenlet is much faster than to a real thread.
 
 Computing is charged in *steps*: a call that can block, or an iteration of an event loop. Within a
 turn, the process's clock runs ahead of the simulator's by at most `QUANTUM`. Calls that never

@@ -18,6 +18,9 @@ checked whenever something becomes visible: when it is sent, written, applied or
 
 Entry 1 is exempt from the comparisons, since each server that bootstraps writes its own. `budget`
 says whether a run's faults were too severe for an invariant to apply.
+
+`log-matching` can report one rare case that Nomad's bootstrap rule allows: a server that joins
+before the first election appears in only some initial configurations.
 """
 
 from collections import Counter

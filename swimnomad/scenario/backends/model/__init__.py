@@ -1,1 +1,1 @@
-"""The `model` backend: scenarios on the array-based model of large clusters. See `runner.py`."""
+"""The `model` backend: scenarios on the model of large clusters. Start with `backend.py`."""

@@ -1,4 +1,8 @@
-"""What other code can ask about a step, instead of testing its class."""
+"""What other code can ask about a step, instead of testing its class.
+
+A fault applies, undoes and describes itself. Other code tests the class of a step only to read
+arguments that no other step has. An argument holds targets if it has the type `Target`.
+"""
 
 import math
 import sys

@@ -2,7 +2,7 @@
 
 The `Update`s are numbered from 1 in the order in which they are sent. A member holds the *value* of
 the newest one of each key, or 0. That is its number, followed by a bit that marks the tombstone of
-a ring entry. `scenario/facts/updates.py` says which deliveries are expected.
+a ring entry. `features/updates/facts.py` says which deliveries are expected.
 """
 
 from swimnomad.sim.model.loops.layout import NO_STREAM, Pool, Update

@@ -10,4 +10,6 @@ on the node. The user's own modules are imported at every start.
 
 `process.py` and `template.py` run in the simulator, and `server.py`, `child.py` and `imports.py` in
 the template and its children.
+
+A separate `sys.modules` for each node would not cover C extensions, environment variables or locks.
 """

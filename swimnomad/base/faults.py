@@ -20,8 +20,6 @@ HOSTS_MAX = 65_536
 MTU_MIN = 68
 """The smallest MTU that every link must support, in bytes (RFC 791)."""
 RATE_MAX = 1e12
-
-
 HEADER_BYTES_V4 = 28
 HEADER_BYTES_V6 = 48
 """Combined size of the IP and UDP headers, in bytes."""

@@ -358,5 +358,6 @@ def test_running_leader_that_does_not_reply_is_known_from_its_followers(running,
     async def raft_views(_names):
         return {"b": RaftInfo("a", 2, ("a", "b"))}
 
-    backend = SimpleNamespace(raft_views=raft_views, ask=lambda: None)
+    servers = SimpleNamespace(raft_views=raft_views, ask=lambda: None)
+    backend = SimpleNamespace(ability=lambda _kind: servers)
     assert run_to_end(leading(backend, running)) == leader

@@ -33,7 +33,7 @@ def feature(name, file, error=""):
 
 def tool(name):
     entry = rf' +"{name}": ".*\n'
-    return Part((f"tools/{name}",), "cli/root.py", entry, (name,), f"o such command '{name}'")
+    return Part((f"tools/{name}",), "cli/root.py", entry, (name,), f"unknown command '{name}'")
 
 
 FILES = {

@@ -217,7 +217,7 @@ class Outcomes:
         self.scenario_name = result.scenario
         self._timings[combination] = result.product, result.profile
         for field in SPREAD_FIELDS:
-            if spread := getattr(result, field):
+            if spread := getattr(result, field, None):  # It may belong to a missing feature.
                 times = self._curves[combination].setdefault(field, array("d"))
                 times.extend(NEVER if time is None else time for time in spread.times_s)
         if result.skipped:

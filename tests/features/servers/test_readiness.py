@@ -3,13 +3,13 @@
 import pytest
 
 from swimnomad.errors import OperationError
+from swimnomad.features.clients.facts import NomadClients
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.launching.building import NO_JOURNAL, RunOptions
 from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
-lazy from swimnomad.features.clients.facts import NomadClients
 
 KILL = "duration: 40s\nsteps: [{after: converged, kill: node-3}]\n"
 

@@ -147,7 +147,7 @@ def longer_run(trial):
     if all(check.unknown for check in trial.checks):
         return
     cluster = trial.scenario.cluster
-    cost = trial.result.nodes * (BUSY_NODE_COST if cluster.raft or cluster.app else 1)
+    cost = trial.result.nodes * (BUSY_NODE_COST if cluster.raft or cluster.runs_function else 1)
     extension = min(max(NODE_SECONDS / cost, EXTENSION_MIN), EXTENSION_MAX)
     longer = trial.with_duration(trial.length + max(extension, 2 * trial.length))
     if longer is None:

@@ -54,8 +54,9 @@ def test_lab_kills_a_real_nomad_server_and_restarts_it_at_the_end(tmp_path):
             try:
                 url = next(found for line in lab.stdout if (found := re.search("http://.+", line)))
                 root, token = url[0].split("/?token=")
+                # A kill whose request timed out would be repeated, and hit the next leader.
                 client = httpx.Client(
-                    base_url=root, headers={"x-lab-token": token}, trust_env=False
+                    base_url=root, headers={"x-lab-token": token}, trust_env=False, timeout=120
                 )
                 with client:
                     wait_for(
@@ -65,7 +66,10 @@ def test_lab_kills_a_real_nomad_server_and_restarts_it_at_the_end(tmp_path):
                         ),
                     )
                     other = "a" if leader != "a" else "b"
-                    assert len(client.get(f"/api/node/{other}").json()["table"]) == 2
+                    wait_for(
+                        f"the member list of {other}",
+                        lambda: len(client.get(f"/api/node/{other}").json()["table"]) == 2,
+                    )
                 assert project.status()["faults"] == [f"kill {leader}"]
             finally:
                 lab.send_signal(signal.SIGINT)

@@ -113,6 +113,7 @@ format: $(DEV)
 generate: $(DEV)  ## update all generated code, reference pages and golden files
 	$(BIN)/python scripts/python_api.py
 	$(BIN)/python -m swimnomad.scenario.files.reference
+	$(BIN)/python -m swimnomad.journal.schema > docs/journal.schema.json
 	$(BIN)/python scripts/commands.py
 	$(BIN)/python scripts/log_messages.py
 	$(BIN)/python scripts/missing_metrics.py

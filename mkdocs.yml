@@ -46,6 +46,7 @@ nav:
       - how-to/tuning.md
       - how-to/measure.md
       - how-to/explore.md
+      - how-to/own-rules.md
       - how-to/lab.md
       - how-to/python.md
       - how-to/embed.md
@@ -80,6 +81,7 @@ nav:
       - reference/commands.md
       - reference/python.md
       - reference/scenarios.md
+      - reference/own-code.md
       - reference/products.md
       - reference/backends.md
       - reference/programs.md

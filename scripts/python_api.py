@@ -20,6 +20,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from swimnomad.base.latency import Latency
+from swimnomad.features.api.steps import RunStep
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.results.measures import all_figures
@@ -43,6 +44,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict, Unpack
 
+from swimnomad.protocol.swim.policy import Policy
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
 from swimnomad.scripting.arguments import StepResult
@@ -81,6 +83,7 @@ MARKED = {
     "selection": "int | str | Sequence[str]",
     "settings": "Mapping[str, object]",
     "product": "str",
+    "policy": "Policy | type[Policy] | str",
     "target": "str",
 }
 """The Python type for each marker of `scenario/spec/quantities.py`."""
@@ -212,8 +215,10 @@ def cluster_options() -> str:
 
 def sources() -> Iterator[tuple[Path, str]]:
     """Yield each generated module with its source."""
+    # A script starts its own processes. It also repeats its steps, which a command must not be.
+    steps = ((word, kind) for word, kind in STEPS.items() if kind is not RunStep)
     parts = {
-        "steps": ("The steps as methods.", STEP_METHODS + "".join(starmap(method, STEPS.items()))),
+        "steps": ("The steps as methods.", STEP_METHODS + "".join(starmap(method, steps))),
         "checks": (
             "The checks as methods.",
             CHECK_METHODS + "".join(starmap(method, CHECKS.items())),

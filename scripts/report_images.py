@@ -58,6 +58,11 @@ SWEEP = (
     *("--set", "cluster.overrides.probe_interval=1s,3s"),
     *("--set", "cluster.overrides.suspicion_mult=1,2,4"),
 )
+OWN_RULE = (
+    "--allow-commands",
+    *("--set", "cluster.overrides.lifeguard=false,true"),
+    *("--set", "cluster.policy=memberlist,heard-recently"),
+)
 
 
 def _experiment(scenario: str, part: str, selector: str, setting: str) -> Report:
@@ -77,6 +82,13 @@ REPORTS: Mapping[str, Report] = {
         options=("--on", "model", "--set", "steps[0].rolling.batch=50"),
     ),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
+    "own-rule": Report(
+        {"flaps": "#healthy_marked_failed", "detection": "#detection_p99_s"},
+        "index.html",
+        OWN_RULE,
+        command="sweep",
+        scenario="examples/extend/slow_members.yaml",
+    ),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
     "size": _experiment("kill-one", "detection", "#detection_p99_s", "cluster.nodes=10,30,100,300"),
     "fan-out": _experiment(

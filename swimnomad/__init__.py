@@ -11,6 +11,8 @@ PYTEST_DONT_REWRITE
 
 from swimnomad.base.version import __version__ as __version__
 lazy from swimnomad import errors as errors
+lazy from swimnomad.features.extensions.facts import StatusChange, SuspicionPeriod
+lazy from swimnomad.features.extensions.views import History, Members
 lazy from swimnomad.live.embed.api import (
     AsyncMember,
     BlockingMember,
@@ -28,8 +30,11 @@ lazy from swimnomad.live.embed.records import (
     QueryResult,
 )
 lazy from swimnomad.nomad.process.events_lost import EventsLost
+lazy from swimnomad.products.installed import product
 lazy from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
+lazy from swimnomad.protocol.swim.policy import Candidates, LocalNode, MessageKind, Peer, Policy
 lazy from swimnomad.scenario.facts.events import CheckResult
+lazy from swimnomad.scenario.files.own_code.parameters import Fraction, NodeName, NodeNames, Seconds
 lazy from swimnomad.scenario.results.result import Result
 lazy from swimnomad.scenario.run import run_file
 lazy from swimnomad.scenario.spec.python_values import Duration
@@ -46,7 +51,9 @@ lazy from swimnomad.scripting.builders import checks, steps
 lazy from swimnomad.scripting.cluster import Cluster
 lazy from swimnomad.scripting.driver import MemberView
 lazy from swimnomad.scripting.events import EventKind, EventRecord
+lazy from swimnomad.scripting.extending import check, figure, step
 lazy from swimnomad.scripting.generated.options import ClusterOptions
+lazy from swimnomad.scripting.own_step import Actions
 lazy from swimnomad.scripting.playback import NodeInfo
 lazy from swimnomad.scripting.session import ExpectationFailed
 lazy from swimnomad.scripting.simulation import Simulation
@@ -86,6 +93,24 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "read_record",
     "sweep",
     "SweepResult",
+    "Policy",
+    "LocalNode",
+    "Peer",
+    "Candidates",
+    "MessageKind",
+    "check",
+    "Members",
+    "step",
+    "Actions",
+    "figure",
+    "History",
+    "StatusChange",
+    "SuspicionPeriod",
+    "Seconds",
+    "Fraction",
+    "NodeName",
+    "NodeNames",
+    "product",
     "tune",
     "Advice",
     "Option",

@@ -8,6 +8,7 @@ import errno
 import os
 from functools import partial
 from typing import Literal
+lazy import re
 
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """Error numbers for a full disk, an exceeded quota and a file size limit."""
@@ -100,6 +101,35 @@ class OperationError(SwimnomadError):
     def __reduce__(self) -> tuple[object, ...]:
         """Support pickling, which by default would omit the keyword-only argument."""
         return partial(type(self), may_have_happened=self.may_have_happened), self.args
+
+
+class UserCodeError(SwimnomadError):
+    """A user's policy, check, step or figure has raised an exception, or misused its interface.
+
+    Attributes:
+        problem: What the code did, as a clause.
+        traceback: The exception with the user's frames; empty if there was none.
+        seed: The random seed of the run; None if the code failed outside a run.
+    """
+
+    def __init__(self, problem: str, traceback: str = "", seed: int | None = None) -> None:
+        super().__init__(problem, traceback, seed)
+        self.problem, self.traceback, self.seed = problem, traceback, seed
+
+    def __str__(self) -> str:
+        run = "" if self.seed is None else f"the run with seed {self.seed} has no verdict, because "
+        return f"{run}{self.problem}\n{self.traceback}".rstrip()
+
+    def as_last_words(self) -> str:
+        """Return the message with which an agent exits, for `in_log`."""
+        lines = (f"\n  | {line}" for line in self.traceback.splitlines())
+        return f"Stopping, because {self.problem}{''.join(lines)}"
+
+    @classmethod
+    def in_log(cls, node: str, log: str) -> UserCodeError | None:
+        """Return the error with which a node's agent has exited, if its log has one."""
+        found = re.search(r"^==> Stopping, because (.*)((?:\n  \| .*)*)", log, re.MULTILINE)
+        return found and cls(f"on {node}, {found[1]}", found[2].replace("\n  | ", "\n").lstrip())
 
 
 def error_text(error: OSError) -> str:

@@ -27,8 +27,8 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.journal.flights import Flight, Flights
 from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of
 from swimnomad.journal.losses import PROCESS_STATES, LinkRule, Machine, loss_reason
-from swimnomad.journal.recipe import Recipe
-from swimnomad.journal.types import read, read_struct
+from swimnomad.journal.recipe import read_recipe
+from swimnomad.journal.types import read
 from swimnomad.journal.versions import writer_of
 from swimnomad.protocol.swim.effects import CloseStream, OpenStream
 from swimnomad.protocol.swim.inputs import StreamFailed
@@ -151,7 +151,7 @@ class JournalTrace:
         name, address = read(line["node"], str), read(line["address"], Address)
         if line.get("recipe") is None:
             return
-        recipe, before = read_struct(Recipe, line["recipe"]), self._processes.get(name)
+        (recipe, _), before = read_recipe(line["recipe"]), self._processes.get(name)
         machine = before.machine if before else None
         if machine is None or machine.address != address:
             moved, machine = machine, Machine(name, address)

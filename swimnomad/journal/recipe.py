@@ -1,7 +1,11 @@
 """Recipes: the data that a journal records at boot so that a core can be rebuilt."""
 
 import random
-from typing import Literal
+from collections.abc import Mapping
+from typing import Any, Literal
+
+from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
 
 from swimnomad.base.values import Value
 from swimnomad.nomad.config.agent import NODE_ID_BITS
@@ -9,10 +13,11 @@ from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.plain import PlainNode
-from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.config import PolicyChoice, SwimConfig
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
+lazy from swimnomad.journal.types import read_struct
 
 
 class Recipe(Value, frozen=True):
@@ -57,6 +62,21 @@ def recipe_of(core: Core, seed: str) -> Recipe | None:
 
 def _keys_of(serf: SerfNode) -> tuple[bytes, ...]:
     return () if serf.keyring is None else serf.keyring.keys
+
+
+def read_recipe(fields: Mapping[str, Any]) -> tuple[Recipe, PolicyChoice | None]:
+    """Return the recipe in a boot line and, apart from it, the policy that the line names.
+
+    A journal may come from anywhere, so it must never decide which code is loaded.
+    """
+    recipe: Recipe = read_struct(Recipe, fields)
+    return with_policy(recipe, UNSET), recipe.swim.policy or None
+
+
+def with_policy(recipe: Recipe, policy: PolicyChoice | UnsetType) -> Recipe:
+    """Return a recipe with another policy."""
+    serf = recipe.serf and replace(recipe.serf, swim=replace(recipe.serf.swim, policy=policy))
+    return replace(recipe, swim=replace(recipe.swim, policy=policy), serf=serf)
 
 
 def make_core(recipe: Recipe) -> Core:

@@ -15,6 +15,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.latency import Latency
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
+from swimnomad.base.user_code import Module
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
@@ -25,6 +26,7 @@ from swimnomad.protocol.raft.messages import (
     RequestVoteReply,
 )
 from swimnomad.protocol.serf.events import MessageDropped
+from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.events import InputDropped
 from swimnomad.protocol.swim.inputs import DatagramReceived
@@ -162,6 +164,11 @@ _RENDERERS: Final[dict[type, Callable[[Any], str]]] = {
     Latency: _render_sparse,
     LinkFault: _render_sparse,
     RaftConfig: _render_sparse,
+    SwimConfig: _render_sparse,
+    # A journal only names a user's code. A path would also make it depend on the machine.
+    Module: lambda value: _render_mapping(
+        {"type": "Module", "name": value.name, "digest": value.digest}
+    ),
     **dict.fromkeys((AppendEntries, AppendEntriesReply, InstallSnapshot), _render_sparse),
     **dict.fromkeys((PreVote, RequestVote, RequestVoteReply), _render_sparse),
     Stream: lambda value: f'"{"in" if value.inbound else "out"}-{value.number}"',

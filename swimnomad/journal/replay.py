@@ -15,13 +15,14 @@ from typing import Any
 
 import msgspec
 
+from swimnomad.base.user_code import Module, Reference
 from swimnomad.base.values import Value
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of
 from swimnomad.journal.raft_recipe import RaftRecipe
-from swimnomad.journal.recipe import Recipe, make_core
+from swimnomad.journal.recipe import make_core, read_recipe, with_policy
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,
@@ -33,6 +34,7 @@ from swimnomad.journal.versions import (
 )
 from swimnomad.journal.writer import FORMAT, line_of_effect, line_of_raft_effect
 from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.swim.config import PolicyChoice
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
@@ -55,7 +57,8 @@ class Replay(Value, frozen=True):
 
     Leader duties are not replayed; their requests appear as Raft inputs. `cut` describes the
     truncation if the journal was read to the end and is incomplete. `written_by` is the version
-    that wrote the journal.
+    that wrote the journal. `changed_module` is the module of the node's policy, if its source has
+    changed since then.
     """
 
     inputs: int
@@ -65,6 +68,7 @@ class Replay(Value, frozen=True):
     raft_effects: int = 0
     cut: str | None = None
     written_by: str = ""
+    changed_module: str | None = None
 
 
 LineOfEffect = Callable[[float, str, object], str | None]
@@ -116,8 +120,9 @@ class _Player:
 class _Node:
     """The node being replayed: its gossip core, and its Raft core if it has one."""
 
-    def __init__(self, name: str) -> None:
-        self.name = name
+    def __init__(self, name: str, module: Module | None) -> None:
+        self.name, self._module = name, module
+        self.changed_module: str | None = None
         self.boots = 0
         self.written_by = ""
         self.format = FORMAT
@@ -155,9 +160,25 @@ class _Node:
         if line.get("recipe") is None:
             raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
         with errors_at(where):
-            self.gossip.core = core = make_core(read_struct(Recipe, line["recipe"]))
+            recipe, policy = read_recipe(line["recipe"])
+        if policy is not None:
+            recipe = with_policy(recipe, self._permitted(policy, where))
+        with errors_at(where):
+            self.gossip.core = core = make_core(recipe)
         restore_rules(core, self.format)
         self.boots += 1
+
+    def _permitted(self, policy: PolicyChoice, where: str) -> PolicyChoice:
+        """Return the journal's policy as it is defined in the module that the user has named."""
+        name, recorded = policy.code.name, policy.code.module
+        if self._module is None:
+            raise UsageError(
+                f"{where}: the node ran the policy {name!r} from {recorded.name!r}; "
+                "to run that code again, name its file or module with --module"
+            )
+        if self._module.digest != recorded.digest:
+            self.changed_module = self._module.name
+        return PolicyChoice(Reference(self._module, name), policy.parameters)
 
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:
         recipe, is_early = read_struct(RaftRecipe, fields), is_before_marks(fields)
@@ -190,14 +211,16 @@ def _kind_of(
     return kind
 
 
-def replay(lines: Iterable[str], node: str) -> Replay:
+def replay(lines: Iterable[str], node: str, module: Module | None = None) -> Replay:
     """Replay a node from the lines of a journal, up to the first difference.
+
+    If the node had a policy, it is loaded from `module`.
 
     Raises:
         UsageError: The journal is malformed or the node cannot be replayed from it. The message
             names the line.
     """
-    one, ending = _Node(node), JournalEnding()
+    one, ending = _Node(node, module), JournalEnding()
     difference = None
     for difference in _differences(ending, lines, one):
         if difference is not None:
@@ -207,7 +230,14 @@ def replay(lines: Iterable[str], node: str) -> Replay:
     gossip, raft = one.gossip, one.raft
     cut = ending.cut if difference is None else None
     return Replay(
-        gossip.inputs, gossip.effects, difference, raft.inputs, raft.effects, cut, one.written_by
+        gossip.inputs,
+        gossip.effects,
+        difference,
+        raft.inputs,
+        raft.effects,
+        cut,
+        one.written_by,
+        one.changed_module,
     )
 
 

@@ -20,7 +20,7 @@ from swimnomad.journal.types import (
     fields_schema,
     summary_of,
 )
-from swimnomad.journal.writer import FORMAT
+from swimnomad.journal.writer import FORMAT, FORMAT_WITH_POLICY
 
 _START: Mapping[str, Json] = {
     "time": {"type": "number", "description": "Seconds since the start of the run."},
@@ -34,7 +34,7 @@ def journal_schema() -> Json:
     lines = [
         _object(
             {
-                "journal": {"const": FORMAT},
+                "journal": {"enum": [FORMAT, FORMAT_WITH_POLICY]},
                 "seed": {"type": ["integer", "string"]},
                 "program": {"type": "string", "description": "The version that wrote the file."},
             }

@@ -7,7 +7,7 @@ from typing import Any
 from swimnomad.errors import UsageError
 from swimnomad.journal.old_votes import OldRaftNode
 from swimnomad.journal.raft_recipe import RaftRecipe
-from swimnomad.journal.writer import FORMAT, line_of_raft_effect
+from swimnomad.journal.writer import FORMAT_WITH_POLICY, line_of_raft_effect
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.effects import Emit
 from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
@@ -36,11 +36,10 @@ def writer_of(header: Mapping[str, Any]) -> str:
     """
     found = header.get("journal", "none")
     version = str(header.get("program", ""))[:_VERSION_CHARACTERS_MAX]
-    if found not in range(OLDEST_FORMAT, FORMAT + 1):
+    if found not in range(OLDEST_FORMAT, FORMAT_WITH_POLICY + 1):
         writer = f" (written by swimnomad {version})" if version else ""
-        raise UsageError(
-            f"line 1: expected journal format {OLDEST_FORMAT} to {FORMAT}, got {found}{writer}"
-        )
+        known = f"{OLDEST_FORMAT} to {FORMAT_WITH_POLICY}"
+        raise UsageError(f"line 1: expected journal format {known}, got {found}{writer}")
     return version or _FORMAT_2
 
 

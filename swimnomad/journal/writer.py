@@ -21,6 +21,8 @@ from swimnomad.protocol.swim.inputs import Converge, Roster
 
 FORMAT = 9
 """The journal format version; increment it when the meaning of a line changes."""
+FORMAT_WITH_POLICY = 10
+"""The same, if a node has a policy. An earlier version would replay that node without it."""
 FLUSH_LINES = 512
 
 OnLines = Callable[[Iterable[str]], None]
@@ -46,6 +48,8 @@ class Journal:
         on_disk_full: Callable[[OSError], None] | None = None,
         on_lines: OnLines | None = None,
         kind: OutputKind = SIMULATED_JOURNAL,
+        *,
+        has_policy: bool = False,
     ) -> None:
         self._on_lines = on_lines
         self._hash = hashlib.sha256()
@@ -55,7 +59,8 @@ class Journal:
             self._file = OutputFile(path, kind) if path else None
         except OSError as error:
             self._give_up(error)
-        header = f'"journal":{FORMAT},"seed":{render(seed)},"program":{render(__version__)}'
+        number = FORMAT_WITH_POLICY if has_policy else FORMAT
+        header = f'"journal":{number},"seed":{render(seed)},"program":{render(__version__)}'
         self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
         self._last_start = -1.0, "", ""

@@ -16,6 +16,7 @@ from swimnomad.products.serf_agent import SERF_AGENT
 from swimnomad.products.swarm import SWARM
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.products.weaviate import WEAVIATE
+lazy from swimnomad.products.installed import installed_products
 
 PRODUCTS: tuple[Product, ...] = (
     CONSUL,
@@ -58,7 +59,9 @@ def product_named(name: str) -> Product:
     Raises:
         UsageError: If there is none. The message suggests a similar name.
     """
-    product = BY_NAME.get(name.lower().replace("_", "-"))
+    plain = name.lower().replace("_", "-")
+    product = BY_NAME.get(plain) or installed_products().get(plain)
     if product is None:
-        raise UsageError(f"unknown product {name!r}; expected {choices(name, BY_NAME)}")
+        known = choices(name, [*BY_NAME, *installed_products()])
+        raise UsageError(f"unknown product {name!r}; expected {known}")
     return product

@@ -309,6 +309,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """How to run the product on the `hosts` backend; None if that is not supported."""
     api_name: str = ""
     """The name of its `api` in the package `state`, such as `consul:CONSUL_API`."""
+    package_digest: str = ""
+    """The digest of the installed package that defines it; empty for a built-in product."""
 
     @property
     def api(self) -> StateApi | None:

@@ -22,6 +22,7 @@ SET_ELSEWHERE: Mapping[str, str] = frozendict(
     {
         "compat": "cluster.compat",
         "label": "cluster.labels",
+        "policy": "cluster.policy",
         "leave_timeout": "broadcast_timeout, from which the Serf layer derives it",
     }
 )

@@ -1,6 +1,7 @@
 """Runs a whole scenario on any backend, for files, scripts and the tools."""
 
 import os
+from functools import partial
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.output_kinds import SIMULATED_JOURNAL
 from swimnomad.base.outputs import Output, check_outputs
+from swimnomad.base.user_code import code_permission, naming_seed
 from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.events import RunClosed, RunStarted
 from swimnomad.scenario.files.loader import load_attached, load_scenario
@@ -28,6 +30,8 @@ lazy from swimnomad.scenario.files.real_programs import (
     program_notes,
     with_real_version,
 )
+
+ALLOW_IN_PYTHON = "pass allow_commands=True"
 
 
 def run_file(
@@ -52,7 +56,8 @@ def run_file(
         seed: Random seed. On real agents it determines only the random choices of steps.
         journal_path: File for the journal on `sim`; None writes no file.
         program: On `hosts` or with `attach`, the product or the program file that the nodes run.
-        allow_commands: Whether to run commands that the scenario or the program file names.
+        allow_commands: Whether to run the modules and commands that the scenario or the program
+            file names.
         attach: The cluster to use instead of `on`: `local`, or a Compose directory, file or
             project name. Its faults are undone at the end.
         key_file: With `attach`, a file with the gossip key.
@@ -64,8 +69,10 @@ def run_file(
         UsageError: If it names a command and `allow_commands` is false.
         ConfigError: If the file is invalid, or needs something that the backend lacks.
         OperationError: If the cluster could not be started.
+        UserCodeError: If a policy, check, step or figure of the user's fails.
         SwimnomadError: If the cluster to attach is missing, in use, or has faults.
     """
+    permission = partial(code_permission, is_allowed=allow_commands, remedy=ALLOW_IN_PYTHON)
     if attach is not None:
         if on != DEFAULT or journal_path is not None:
             raise UsageError("attach cannot be combined with on or journal_path")
@@ -74,10 +81,11 @@ def run_file(
         options = AttachOptions(
             os.fspath(attach), os.fspath(program), keys, *flags, datacenter=datacenter
         )
-        with describe.attach(options, "run", Path(path)) as running:
+        with permission(), describe.attach(options, "run", Path(path)) as running:
             scenario = load_attached(Path(path), describe.describe(running))
             return run_scenario(scenario, seed, RunOptions(on=ATTACHED, running=running))
-    scenario = load_scenario(Path(path), on, program=os.fspath(program))
+    with permission():
+        scenario = load_scenario(Path(path), on, program=os.fspath(program))
     journal = None if journal_path is None else Path(journal_path)
     check_outputs([Path(path)], [Output("journal_path", journal, SIMULATED_JOURNAL)])
     # Not isolated: a test may inspect what its app has left in memory.
@@ -90,7 +98,7 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
     """Run a scenario that has been validated for its backend. Raises as `run_file`."""
     start, observer = perf_counter(), options.watched_by
     if not options.allow_commands and options.running is None:
-        check_commands_allowed(scenario, "pass allow_commands=True")
+        check_commands_allowed(scenario, ALLOW_IN_PYTHON)
     configured = scenario
     if names_programs(scenario):
         if capabilities(options.on).runs_programs:
@@ -98,9 +106,9 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
         configured = as_configured(scenario)
     observer(RunStarted(configured, options.on, seed))
     try:
-        result = launcher_of(ATTACHED if options.running else options.on).run(
-            configured, seed, options
-        )
+        launcher = launcher_of(ATTACHED if options.running else options.on)
+        with naming_seed(seed):
+            result = launcher.run(configured, seed, options)
         result = with_context(result, scenario, options)
         result = replace(result, wall_seconds=round(perf_counter() - start, 3))
         observer(RunEnded(scenario.settle + result.cluster_seconds, result))

@@ -13,14 +13,14 @@ from typing import Protocol
 import httpx
 from starlette.types import Message, Scope
 
+from swimnomad.features.api.sim.api import HTTP_PORT, SimApi
+from swimnomad.features.api.sim.exchange import Exchange, is_last
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 from swimnomad.scripting.http import advance_until
 from swimnomad.scripting.script import PLACES, Script
-from swimnomad.tools.served.api.api import HTTP_PORT, SimApi
-from swimnomad.tools.served.api.exchange import Exchange, is_last
 
 
 class Simulator(Protocol):

@@ -8,22 +8,30 @@ import json
 import keyword
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import NamedTuple, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 import yaml
 
+from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.user_code.modules import Definition, definition_of, give, objects_given
 from swimnomad.base.yaml_nodes import DEPTH_MAX
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.swim.policy import Policy
 from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_nodes
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
+from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.boots import StartStep
+lazy from swimnomad.scenario.files.writing import written_policy
 
 Rate = str | float
 """A probability, such as `"5%"` or `0.05`."""
@@ -43,6 +51,12 @@ class CheckSpec:
 
     name: str
     arguments: Mapping[str, object]
+    _own: Definition | None = None
+
+    @property
+    def entry(self) -> dict[Any, object]:
+        """The check as an entry of `expect` in a scenario file."""
+        return {self._own or self.name: given(self.arguments)}
 
     def __bool__(self) -> bool:
         # Otherwise `assert checks.converged()` would pass without a cluster.
@@ -78,17 +92,22 @@ class StepSpec:
     name: str
     arguments: Mapping[str, object]
     options: StepOptions
+    _own: Definition | None = None
 
     def __post_init__(self) -> None:
         known = [*StepOptions.__annotations__, *map(python_name, self.arguments)]
         reject_unknown(python_name(self.name), self.options, known)
 
     @property
-    def entry(self) -> dict[str, object]:
+    def entry(self) -> dict[Any, object]:
         """The step as an entry of `steps` in a scenario file."""
         times = ("at", "after", "timeout")
         options = {key: timed(one) if key in times else one for key, one in self.options.items()}
-        return given({self.name: given(self.arguments), **options})
+        return {self._own or self.name: given(self.arguments), **given(options)}
+
+    def with_options(self, options: StepOptions) -> StepSpec:
+        """Return the step with further options."""
+        return replace(self, options={**self.options, **options})
 
 
 class StepResult(NamedTuple):
@@ -135,12 +154,18 @@ def yaml_node(value: object, depth: int = 0) -> yaml.Node:
     match value:
         case None:
             return yaml.ScalarNode("tag:yaml.org,2002:null", "null", _MARK, _MARK)
-        case StepSpec():
+        case StepSpec() | CheckSpec():
             return yaml_node(value.entry, depth)
         case StepResult():
             return yaml_node(value.id)
-        case CheckSpec():
-            return yaml_node({value.name: given(value.arguments)}, depth)
+        case Definition():
+            give(value)
+            return yaml_node(value.word)
+        case Policy():
+            yaml_node(type(value))
+            return yaml_node(written_policy(value), depth)
+        case _ if definition := definition_of(value):
+            return yaml_node(definition)
         case Mapping():
             pairs = [(yaml_node(key), yaml_node(one, depth + 1)) for key, one in value.items()]
             return yaml.MappingNode("tag:yaml.org,2002:map", pairs, _MARK, _MARK)
@@ -173,13 +198,35 @@ def parse(document: Mapping[str, object], *, has_nomad_clients: bool = False) ->
         ConfigError: If a value is invalid.
     """
     # With a duration, a fault that has `every` but no `times` recurs until the end.
-    root = yaml_node({**document, "duration": "1s"})
-    assert isinstance(root, yaml.MappingNode)
+    document = {**document, "duration": "1s"}
     reader = Reader(_SOURCE, Path(), is_trusted=True, has_nomad_clients=has_nomad_clients)
-    try:
-        return load_nodes(root, reader, _SOURCE)
-    except InvalidFile as error:
-        raise _error(error.errors[0].key, error.errors[0].text) from None
+    with objects_given():
+        root = yaml_node(document)
+        assert isinstance(root, yaml.MappingNode)
+        try:
+            return load_nodes(root, reader, _SOURCE)
+        except InvalidFile as error:
+            raise _error(error.errors[0].key, error.errors[0].text) from None
+
+
+def parse_entry(cluster: ScenarioCluster, section: str, entry: object) -> Scenario:
+    """Parse one entry of `steps` or `expect`. Some defaults depend on the cluster's product."""
+    return parse({"cluster": {"product": cluster.product or None}, section: [entry]})
+
+
+def with_new_names(spec: StepSpec, setup: Scenario, taken: Iterable[str]) -> StepSpec:
+    """Name the nodes of `start(2)`. Where all nodes are named by numbers, 2 is a name."""
+    number = spec.arguments.get("target")
+    if type(number) is not int or spec.name != word_of(StartStep):
+        return spec
+    nodes = setup.cluster.node_regions
+    if all(name.isdecimal() for name in nodes):
+        return spec
+    if not 1 <= number <= NODES_MAX:
+        raise ConfigError(f"start: expected 1 to {NODES_MAX} nodes, got {number}")
+    taken = {*taken, *(setup.attached.left_alone if setup.attached else ())}
+    names = unused_names(common_prefix(nodes), taken, number)
+    return replace(spec, arguments={**spec.arguments, "target": names})
 
 
 def validate(scenario: Scenario, on: str) -> None:

@@ -24,13 +24,21 @@ from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.masking import shareable_yaml
+from swimnomad.scenario.files.programs import permission_option
 from swimnomad.scenario.results.result import Result, flat_fields
 from swimnomad.scenario.spec.capabilities import DEFAULT, capabilities
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
-from swimnomad.scripting.arguments import CheckSpec, StepResult, StepSpec, given, reject_unknown
+from swimnomad.scripting.arguments import (
+    CheckSpec,
+    StepOptions,
+    StepResult,
+    StepSpec,
+    given,
+    reject_unknown,
+)
 from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
@@ -61,6 +69,7 @@ KEYWORDS = (
     "skip_idle",
     "app",
     "members",
+    "figures",
     *ClusterOptions.__annotations__,
 )
 _ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engine")
@@ -99,6 +108,7 @@ class Cluster(StepMethods[StepResult]):
             In it, `join` gives a simulated member, and sockets, time and randomness are simulated.
         members: For an `app` with its own gossip protocol, a function that takes a node's name and
             returns the nodes that it lists as alive, or a dictionary with the status of each.
+        figures: Your own figures, which `result` then has.
         cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
 
     Raises:
@@ -125,6 +135,7 @@ class Cluster(StepMethods[StepResult]):
         skip_idle: bool = False,
         app: Callable[[str], Awaitable[object]] | str | None = None,
         members: Callable[[str], Iterable[object]] | str | None = None,
+        figures: Iterable[Callable[..., float | None]] = (),
         **cluster: Unpack[ClusterOptions],
     ) -> None:
         reject_unknown(
@@ -147,7 +158,8 @@ class Cluster(StepMethods[StepResult]):
         functions = function_keys("app-members", members) | function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
         with files_read() as self._inputs:
-            top = {"name": name, "network": network, "skip-idle": skip_idle}
+            top: dict[str, object] = {"name": name, "network": network, "skip-idle": skip_idle}
+            top["figures"] = list(figures) or None
             setup = parse_setup(top, section, backend)
         if listen is not None:
             self._driver = serve_cluster(setup, self._seed, listen, join, port_tags)
@@ -248,6 +260,7 @@ class Cluster(StepMethods[StepResult]):
         *,
         within: Duration | Literal["bound"] | None = None,
         always: bool = False,
+        tolerate: Duration | None = None,
         of: str | StepResult = "",
     ) -> CheckResult:
         """Assert that a check passes now, and add it to the result and the saved scenario.
@@ -256,11 +269,12 @@ class Cluster(StepMethods[StepResult]):
         simulation is repeated, though not its `app`.
 
         Args:
-            check: A check from `checks`.
+            check: A check from `checks`, or a call of your own.
             within: Instead, run until it passes, at most this long after the step `of`. `"bound"`
                 is the convergence bound of the cluster's settings. Before the first step, the
                 limit counts from now.
             always: Instead, require that it has always passed and continues to.
+            tolerate: With `always`, for how long at a time the state may be wrong.
             of: The step at which the check starts, or its ID. The default is the last step with
                 `within`, and otherwise the start of the run.
 
@@ -272,7 +286,13 @@ class Cluster(StepMethods[StepResult]):
             raise TypeError(f"expected a check such as checks.converged(), got {check!r}")
         step = of.id if isinstance(of, StepResult) else of
         with self._driver.lock:
-            return self._session.expect(check, within, always=always, of=step)
+            return self._session.expect(check, within, always=always, of=step, tolerate=tolerate)
+
+    def do(self, step: StepSpec, **options: Unpack[StepOptions]) -> StepResult:
+        """Run a step of your own, such as `slow_members(count=4)`, or one from `steps`."""
+        if not isinstance(step, StepSpec):
+            raise TypeError(f"expected a call of a step such as steps.heal(), got {step!r}")
+        return self._step(step.with_options(options))
 
     def always(self, condition: Callable[[], object]) -> None:
         """Assert a condition on the application's objects, now and whenever its tasks have run.
@@ -407,7 +427,7 @@ class Cluster(StepMethods[StepResult]):
             comment += " --attach local, after `swimnomad cluster up --on sim`"
         elif on != DEFAULT:
             comment += f" --on {on}"
-        comment += " --allow-commands" if scenario.cluster.runs_own_code else ""
+        comment += permission_option(scenario)
         comment += "\nThe requests of `http` are missing." if self._driver.has_sent_requests else ""
         return scenario, comment
 

@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from swimnomad.base.children import module_command
 from swimnomad.base.node_names import numbered_names
-from swimnomad.errors import ConfigError, OperationError, UsageError
+from swimnomad.base.user_code import naming_seed
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.lifeline import start_child
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.aliases import renamed
-from swimnomad.scenario.files.programs import requirements_of
 from swimnomad.scenario.files.real_programs import as_configured, with_real_version
 from swimnomad.scenario.launching.agents import real_agents
 from swimnomad.scenario.launching.building import RunOptions
@@ -40,7 +40,7 @@ from swimnomad.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.script import Script
-lazy from swimnomad.scenario.backends.hosts.backend import check_requirements
+lazy from swimnomad.scenario.backends.hosts.backend import check_unplanned
 
 type Reply = outcome.Outcome[object] | worker.Ended
 
@@ -48,7 +48,8 @@ type Reply = outcome.Outcome[object] | worker.Ended
 class _Worker:
     """The child process. `ended` is its last message, or None while it runs."""
 
-    def __init__(self, command: list[str], resources: ExitStack) -> None:
+    def __init__(self, command: list[str], resources: ExitStack, seed: int) -> None:
+        self._seed = seed
         self.ended: worker.Ended | None = None
         self._resources, self._lock = resources, threading.RLock()
         self._send_lock = threading.RLock()
@@ -68,10 +69,11 @@ class _Worker:
             except BaseException:  # Real agents cannot go back to before an interrupted step.
                 self.close()
                 raise
-        if isinstance(reply, worker.Ended):
-            error, reply.error = reply.error, None
-            raise error or UsageError("the cluster was closed")
-        return reply.unwrap()
+        with naming_seed(self._seed):
+            if isinstance(reply, worker.Ended):
+                error, reply.error = reply.error, None
+                raise error or UsageError("the cluster was closed")
+            return reply.unwrap()
 
     def close(self) -> None:
         """End the run, and wait for its clean-up. After another Ctrl-C, that continues alone."""
@@ -110,7 +112,7 @@ class RealDriver(Driver):
 
     def __init__(self, start: worker.Start) -> None:
         began = perf_counter()
-        self.on = start.on
+        self.on, self._seed = start.on, start.seed
         self._given = start.setup.cluster
         """The cluster as the script has described it."""
         command, resources = module_command(worker.__name__), ExitStack()
@@ -119,7 +121,7 @@ class RealDriver(Driver):
             hosts = real_agents(as_configured(setup), RunOptions(on=start.on))
             start = replace(start, setup=setup, agents=resources.enter_context(hosts))
             command = isolation.isolated(worker.__name__)
-        self._worker = _Worker(command, resources)
+        self._worker = _Worker(command, resources, start.seed)
         weakref.finalize(self, self._worker.close)
         self.script = Script(self._worker.ask(start), is_real_time=True)
         if note := ignored_note(self._given, self.script.setup, start.keys):
@@ -144,13 +146,7 @@ class RealDriver(Driver):
 
     def do(self, step: TimedStep, before: Script) -> Action:
         if capabilities(self.on).needs_sandbox:
-            alone = replace(self.script.setup, steps=(step,))
-            if requirements_of(alone) & {"cgroup", "small-disk"}:
-                raise ConfigError(
-                    f"{python_name(step.word)}: on hosts, a CPU limit or a full disk must be "
-                    "prepared before the nodes start; use a scenario file"
-                )
-            check_requirements(alone)
+            check_unplanned(step, self.script.setup)
         action = self.call(Playback.do, step, len(self.script.actions) + 1)
         if action.is_rejected:
             raise UsageError(f"{python_name(step.word)}: {action.problem}")
@@ -194,7 +190,8 @@ class RealDriver(Driver):
         error, damage = ended.error, ended.damage
         ended.error = ended.damage = None  # Closing again must not report them again.
         if error is not None and damage is None:
-            raise error
+            with naming_seed(self._seed):
+                raise error
         return damage
 
     def resolved(self, part: Scenario) -> Scenario:

@@ -4,15 +4,12 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from itertools import count
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any
 
 import httpx
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Address
-from swimnomad.base.redaction import redact
 from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import NoAnswer, ProgramNode
 from swimnomad.errors import OperationError, UsageError
@@ -153,10 +150,7 @@ class RealPlayback(RealTimePlayback):
         return sorted(views, key=lambda view: order.get(view.name, len(order)))
 
     async def logs(self) -> dict[str, str]:
-        with TemporaryDirectory(prefix="swimnomad-") as directory:
-            await self.run.backend.fleet.save_logs(Path(directory))
-            paths = sorted(await trio.Path(directory).iterdir())
-            return {path.stem: redact(await path.read_text(errors="replace")) for path in paths}
+        return await self.run.backend.fleet.logs()
 
     def _http_address(self, name: str, port: int | None) -> Address:
         node = self.run.backend.fleet.roster.nodes[name]

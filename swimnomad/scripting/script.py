@@ -120,7 +120,7 @@ class Script:
     def _can_await(self, expectation: Expectation) -> bool:
         """Return whether a check is a condition that cannot be met before the last step acts."""
         check = expectation.args
-        if not self.actions or not is_condition(expectation.word):
+        if not self.actions or not is_condition(type(check)):
             return False
         step = self.actions[-1].step
         if step.background or step.args.period:

@@ -7,6 +7,7 @@ from typing import Any
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
+from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.logs.log import LogLine, encoded
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.running.runner import Run
@@ -15,7 +16,6 @@ from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.sim_playback import member_list
 from swimnomad.sim.collector import collect_in_short_pauses
-from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.gossip.backend import ServedBackend
 from swimnomad.tools.served.gossip.options import PortOptions

@@ -9,7 +9,6 @@ from copy import copy
 
 from msgspec.structs import replace
 
-from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.errors import ConfigError, SwimnomadError
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.facts.events import CheckResult
@@ -17,23 +16,21 @@ from swimnomad.scenario.files.aliases import with_aliases
 from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.results.user_failures import app_check
 from swimnomad.scenario.spec.python_values import Duration, timed
-from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
-from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.check import CheckKind, Condition
 from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scripting.arguments import (
     CheckSpec,
     StepResult,
     StepSpec,
     given,
-    parse,
+    parse_entry,
     python_name,
+    with_new_names,
 )
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.playback import Playback
@@ -91,7 +88,8 @@ class Session:
     def step(self, spec: StepSpec) -> StepResult:
         """Run a step, after the wait that its `at` or `after` asks for."""
         script = self.updated_script()
-        (step,) = self._parse("steps", self._with_names(spec)).steps
+        spec = with_new_names(spec, script.setup, self._driver.names())
+        (step,) = self._parse("steps", spec).steps
         step = replace(step, id=step.id or f"step-{len(script.actions) + 1}")
         self._validator.check_step(script, step)
         before = copy(script)
@@ -108,16 +106,22 @@ class Session:
         return StepResult(step.id, start, () if step.background else action.nodes)
 
     def expect(
-        self, check: CheckSpec, within: Duration | None, *, always: bool, of: str
+        self,
+        check: CheckSpec,
+        within: Duration | None,
+        *,
+        always: bool,
+        of: str,
+        tolerate: Duration | None,
     ) -> CheckResult:
         """Add a check, and advance until it is decided; see `Cluster.expect`."""
         script = self.updated_script()
         if within is not None and not of and script.actions:
             of = script.actions[-1].step.id
-        timing = given({"within": timed(within), "always": always, "of": of})
-        (expectation,) = self._parse(
-            "expect", {check.name: given(check.arguments), **timing}
-        ).expect
+        timing = given(
+            {"within": timed(within), "always": always, "of": of, "tolerate": timed(tolerate)}
+        )
+        (expectation,) = self._parse("expect", {**check.entry, **timing}).expect
         expectation = replace(expectation, args=self._with_roles(expectation.args))
         needs_step = isinstance(expectation.args, DetectedCheck)  # Validation says so below.
         if expectation.within is not None and not of and not always and not needs_step:
@@ -223,21 +227,6 @@ class Session:
         if new:
             raise ExpectationFailed(new[0])
 
-    def _with_names(self, spec: StepSpec) -> StepSpec:
-        """Name the nodes of `start(2)`. Where all nodes are named by numbers, 2 is a name."""
-        number = spec.arguments.get("target")
-        if type(number) is not int or STEPS[spec.name] is not StartStep:
-            return spec
-        nodes = self._script.setup.cluster.node_regions
-        if all(name.isdecimal() for name in nodes):
-            return spec
-        if not 1 <= number <= NODES_MAX:
-            raise ConfigError(f"start: expected 1 to {NODES_MAX} nodes, got {number}")
-        attached = self._script.setup.attached
-        taken = {*self._driver.names(), *(attached.left_alone if attached else ())}
-        names = unused_names(common_prefix(nodes), taken, number)
-        return StepSpec(spec.name, {**spec.arguments, "target": names}, spec.options)
-
     def _with_roles(self, check: CheckKind) -> CheckKind:
         """Return a check with the current leader and follower in place of these words."""
         places = self._script.setup.cluster.node_places
@@ -248,9 +237,7 @@ class Session:
         return named
 
     def _parse(self, section: str, entry: object) -> Scenario:
-        product = self._script.setup.cluster.product  # Some defaults depend on it.
-        part = parse({"cluster": {"product": product or None}, section: [entry]})
-        return self._driver.resolved(part)
+        return self._driver.resolved(parse_entry(self._script.setup.cluster, section, entry))
 
     def _try_waiting(self, condition: Condition, timeout: float) -> CheckResult | None:
         if timeout <= 0:

@@ -20,6 +20,7 @@ from typing import (
 from msgspec.structs import replace
 lazy import httpx
 
+from swimnomad.base.user_code import naming_seed
 from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import CheckResult
@@ -40,6 +41,7 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.scripting.sim_playback import SimPlayback, member_list
 from swimnomad.tools.report.record import RecordLine
+lazy from swimnomad.features.api.sim.api import HTTP_PORT, api_problem
 lazy from swimnomad.features.apps.checks import with_test_check
 lazy from swimnomad.features.apps.on_sim import AppBackend
 lazy from swimnomad.features.apps.processes.choice import application_of
@@ -51,7 +53,6 @@ lazy from swimnomad.scripting.agent_requests import AgentRequests
 lazy from swimnomad.scripting.home_thread import HomeThread
 lazy from swimnomad.scripting.http import AppTransport, SimulatedClient
 lazy from swimnomad.scripting.outside import Outside
-lazy from swimnomad.tools.served.api.api import HTTP_PORT, api_problem
 
 
 class SimDriver(Driver):
@@ -106,7 +107,8 @@ class SimDriver(Driver):
     def call[**P, T](self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         playback = self._current()
         complete = playback.run.backend.complete
-        return self._at_home(lambda: complete(method(playback, *args, **kwargs)))
+        with naming_seed(self._seed):
+            return self._at_home(lambda: complete(method(playback, *args, **kwargs)))
 
     def _at_home[T](self, function: Callable[[], T]) -> T:
         """Call a function that may run the `app`, which is tied to the thread that started it."""
@@ -185,7 +187,7 @@ class SimDriver(Driver):
         return {node: "".join(node_lines) for node, node_lines in lines.items()}
 
     def result(self) -> Result:
-        with self._read_lock:
+        with self._read_lock, naming_seed(self._seed):
             result = run_to_end(self._current().result())
         return replace(result, wall_seconds=round(self._wall_seconds, 3))
 

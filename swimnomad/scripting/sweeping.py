@@ -2,7 +2,7 @@
 
 import os
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,9 +12,12 @@ import yaml
 
 from swimnomad.base.output_kinds import SCENARIO
 from swimnomad.base.outputs import write_output
+from swimnomad.base.user_code import Reference, code_permission, missing_permission
+from swimnomad.base.user_code.modules import definition_of, objects_given
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.run import ALLOW_IN_PYTHON
 from swimnomad.scripting.arguments import flow_text, yaml_node
 from swimnomad.scripting.cluster import Cluster
 from swimnomad.tools.engines import Engine, open_engine
@@ -52,20 +55,23 @@ def sweep(
     jobs: int | None = 1,
     cache_dir: str | os.PathLike[str] | None = None,
     allow_commands: bool = False,
+    figures: Iterable[Callable[..., float | None]] = (),
 ) -> SweepResult:
     """Run a scenario with every combination of the given settings.
 
     Args:
         scenario: A scenario file, the name of a built-in scenario, or a simulation to repeat.
         settings: The values to try for each key of the scenario file, such as
-            `{"cluster.nodes": [5, 50], "network.loss": ["1%", "5%"]}`.
+            `{"cluster.nodes": [5, 50], "network.loss": ["1%", "5%"]}`. A value of
+            `cluster.policy` can also be a `Policy`.
         seeds: The seeds for each combination, or their number.
         on: `sim`, `model` for the large-cluster model, or `auto` to choose by cluster size.
         skip_idle: Whether to skip the time in which nothing can change (`sim` only).
         jobs: Number of parallel runs; None for one per core. With more than one, the script needs
             an `if __name__ == "__main__":` guard, as with `multiprocessing`.
         cache_dir: Directory for caching results; by default nothing is cached.
-        allow_commands: Whether to run the `app` that a scenario file names.
+        allow_commands: Whether to run the `app`, the modules and the commands that a file names.
+        figures: Your own figures, besides those of the scenario. Each is a further column.
 
     Raises:
         UsageError: If the scenario, a setting or a combination is invalid.
@@ -76,13 +82,19 @@ def sweep(
     check_simulator(on)
     if not settings:
         raise UsageError("settings: expected at least one key to vary")
-    varied = {key: _values(key, values) for key, values in settings.items()}
-    parsed = [checked_setting(key, list(values)) for key, values in varied.items()]
-    with _scenario_path(scenario) as path, workers(jobs, cache_dir) as (engine, store):
+    is_allowed = allow_commands or isinstance(scenario, Cluster)
+    with (
+        objects_given(),
+        code_permission(is_allowed=is_allowed, remedy=ALLOW_IN_PYTHON),
+        _scenario_path(scenario) as path,
+        workers(jobs, cache_dir) as (engine, store),
+    ):
+        varied = {key: _values(key, values) for key, values in settings.items()}
+        parsed = [checked_setting(key, list(values)) for key, values in varied.items()]
+        added = tuple(map(_figure_reference, figures))
         try:
-            grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle)
-            is_allowed = allow_commands or isinstance(scenario, Cluster)
-            running = Sweep(grid, chosen, store, "" if is_allowed else "pass allow_commands=True")
+            grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle, figures=added)
+            running = Sweep(grid, chosen, store, missing_permission())
         except SettingError as error:
             raise UsageError(f"{error.key or 'settings'}: {error.problem}") from None
         running.find_kept()
@@ -102,6 +114,13 @@ def sweep(
         runs=with_values(running.outcomes.rows()),
         conclusion=list(table.conclusion),
     )
+
+
+def _figure_reference(function: object) -> Reference:
+    definition = definition_of(function)
+    if definition is None or definition.role != "figure":
+        raise TypeError(f"figures: expected functions with @figure, got {function!r}")
+    return definition.reference
 
 
 def check_simulator(on: str) -> None:

@@ -9,7 +9,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from swimnomad.protocol.serf.bounds import MEAN_WAITS, ConvergenceBound, bound_of
+from swimnomad.protocol.serf.bounds import (
+    MEAN_WAITS,
+    ConvergenceBound,
+    bound_of,
+    policy_disturbance,
+)
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.sim.rest import LONG_WAIT, Calm, Part, Sign, Unrest
 
@@ -114,6 +119,8 @@ class GossipPart(Part, ABC):
     def disturbance(self) -> str:
         if self.is_starved():
             return "a CPU limit"
+        if noun := policy_disturbance(config.swim.policy for config in self.configs()):
+            return noun
         probing = (config.swim for config in self.configs() if config.swim.probe_interval)
         timeouts = (min(swim.probe_timeout, swim.probe_interval) for swim in probing)
         return SLOW_LINKS if self.round_trip >= min(timeouts, default=math.inf) else ""
@@ -129,13 +136,14 @@ class GossipPart(Part, ABC):
             activity.next_timer = min(activity.next_timer, arrival)
         if activity == Activity() or not (bounds := self._bounds()):
             return
-        detection, due = max(bound.detection for bound in bounds), activity.next_timer
+        patience = max(2 * bound.detection + bound.margin for bound in bounds)
+        due = activity.next_timer
         if activity.suspicions:
-            yield Unrest("suspicions to end", 2 * detection, activity.suspicions, Sign.MISJUDGED)
+            yield Unrest("suspicions to end", patience, activity.suspicions, Sign.MISJUDGED)
         if activity.queued:
-            yield Unrest("the queued messages to be sent", 2 * detection, activity.queued)
+            yield Unrest("the queued messages to be sent", patience, activity.queued)
         if activity.health:
-            yield Unrest("local health scores to recover", 2 * detection, activity.health)
+            yield Unrest("local health scores to recover", patience, activity.health)
         if activity.joining:
             yield Unrest("nodes to join", LONG_WAIT, activity.joining, Sign.MISJUDGED)
         if due < math.inf:
@@ -154,7 +162,8 @@ class GossipPart(Part, ABC):
 
     def _repairs(self, found: Differences) -> Iterator[Unrest]:
         # In the worst case, a single node must find each silent member by its own probes.
-        probing = max(bound.detection for bound in self._bounds(is_alone=True))
+        probing = max(bound.detection + bound.margin for bound in self._bounds(is_alone=True))
+        repair = MEAN_WAITS * self.period + max(one.policy + one.margin for one in self._bounds())
         for count, text, sign in (
             (found.paused, "paused members to be marked failed", Sign.MISJUDGED),
             (found.unreachable, "unreachable members to be marked failed", Sign.STATUS),
@@ -168,7 +177,7 @@ class GossipPart(Part, ABC):
             (found.versions, "incarnations to spread", Sign.HARMLESS),
         ):
             if count:
-                yield Unrest(text, MEAN_WAITS * self.period, count, sign, found.next_push_pull)
+                yield Unrest(text, repair, count, sign, found.next_push_pull)
 
 
 def removal(

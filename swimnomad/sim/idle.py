@@ -48,6 +48,7 @@ LOSSY = "packet loss is too likely to cause a suspicion or an election"
 LIMITED = "the network has an MTU or a bandwidth limit"
 SLOW = "the network can delay a probe past its timeout"
 NO_PROBES = "a node has probing turned off"
+POLICY = "a node has a policy, which must see every probe"
 FAULT = "a fault was active"
 NO_MEMBERS = "no node ran swimnomad's gossip"
 BUSY = "the cluster was never quiet for long enough"
@@ -230,6 +231,8 @@ class IdleSkipper:
             return NO_MEMBERS
         if not all(node.swim.config.probe_interval for node in nodes.values()):
             return NO_PROBES
+        if any(node.swim.config.policy for node in nodes.values()):
+            return POLICY
         if self._gossip.disturbance() == SLOW_LINKS:
             return SLOW
         if self._tcp is not None and not self._tcp.is_reliable(self._delay):

@@ -15,7 +15,7 @@ from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTo
 from swimnomad.nomad.state.records import CLIENT, READY
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.serf.events import Status
-lazy from swimnomad.tools.served.api.agent import SimAgent
+lazy from swimnomad.features.api.sim.agent import SimAgent
 
 _PARTITION = "partition"
 

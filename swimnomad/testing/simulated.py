@@ -9,6 +9,7 @@ import outcome
 from msgspec.structs import replace
 
 from swimnomad.errors import OperationError
+from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.cluster.agent_addresses import plan_places
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.nomad.agent import Agent
@@ -17,7 +18,6 @@ from swimnomad.nomad.config.blocks import AclConfig, Ports
 from swimnomad.products.product import Profile
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.testing.base import ClusterBase, is_ready
-from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.description import bare_scenario, check_description, with_short_names
 from swimnomad.tools.served.gossip.options import PortOptions

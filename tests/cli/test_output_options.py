@@ -53,7 +53,7 @@ INPUTS = {
     *("--key-file", "--binary", "--ca-cert", "--ca-path", "--client-cert", "--client-key"),
     *("tune FILE", "tune --scenario", "tune --current", "tune --network"),
     *("diagnose PATHS", "probe --config", "measure --ping", "measure --capture"),
-    *("report RECORD", "replay PATH", "cluster up FILE", "agent --config"),
+    *("report RECORD", "replay PATH", "replay --module", "cluster up FILE", "agent --config"),
     *("tls cert create --ca", "tls cert create --key", "faults set --file"),
     *("operator snapshot inspect FILE", "operator snapshot restore FILE", "acl policy apply RULES"),
 }

@@ -6,21 +6,23 @@ import signal
 import socket
 import subprocess
 import sys
+import textwrap
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, UserCodeError
 from swimnomad.scenario.backends.compose import project
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.launching.building import RunOptions
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import LifeLine, MessageLine, SeesLine, SuspicionLine
 from tests.containers.containers_support import ROOT, docker, wait_for
+from tests.features.extensions.real_agents import ON_AGENTS, REAL
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 KILL_ONE = str(ROOT / "scenarios" / "kill-one.yaml")
@@ -152,3 +154,21 @@ def test_next_run_removes_the_resources_of_a_dead_process() -> None:
         "volume", "create", f"--label={OWNER_LABEL}={socket.gethostname()}/old/1/before-a-reboot"
     )
     assert "removed the Docker resources of killed run" in swimnomad(*RUN[3:]).stderr
+
+
+def test_agents_run_a_policy_and_a_command_reaches_them(tmp_path: Path) -> None:
+    (tmp_path / "own.py").write_text(f"from swimnomad import *\n{textwrap.dedent(REAL)}")
+    (path := tmp_path / "s.yaml").write_text(f"modules: own.py\n{textwrap.dedent(ON_AGENTS)}")
+    result = run_file(path, "compose", allow_commands=True)
+    result.assert_passed()
+    assert 0.9 < result.figures["longest"] < 2.5  # The profile's own timeout is 3 s.
+
+
+@pytest.mark.parametrize("method", ["should_suspect", "on_message"])  # After and during the start.
+def test_exception_in_a_policy_is_no_verdict(tmp_path: Path, method: str) -> None:
+    module = f"class Bad(Policy):\n def {method}(self, *args): return 1 / 0"
+    (tmp_path / "own.py").write_text(f"from swimnomad import Policy\n{module}")
+    scenario = "modules: own.py\ncluster: {nodes: 3, policy: bad}\nsteps: [kill: node-3]"
+    (path := tmp_path / "s.yaml").write_text(scenario)
+    with pytest.raises(UserCodeError, match=r"(?s)seed 1 has no verdict.*ZeroDivisionError"):
+        run_file(path, "compose", allow_commands=True)

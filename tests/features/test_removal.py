@@ -23,6 +23,7 @@ class Part(NamedTuple):
     entry: str
     use: tuple[str, ...]
     error: str
+    status: int = 2
 
 
 def feature(name, file, error=""):
@@ -41,6 +42,9 @@ FILES = {
     "ring.yaml": "cluster: {product: mimir}\nsteps: [kill: node-1]",
     "servers.yaml": "cluster: {raft: true}\nsteps: [kill: node-1]",
     "clients.yaml": "cluster: {product: nomad, clients: 2}\nsteps: [kill: node-1]",
+    "api.yaml": "steps: [run: ls]",
+    "extensions.yaml": "modules: own.py\nsteps: [kill: node-1]",
+    "own.py": "from swimnomad import check",
     "apps.yaml": "cluster: {program: serf}\nsteps: [kill: node-1]",
 }
 PARTS = {
@@ -50,6 +54,15 @@ PARTS = {
     "clients": feature("clients", "clients.yaml"),
     "apps": feature("apps", "apps.yaml"),
     "drills": feature("drills", "drill"),
+    "api": feature("api", "api.yaml", "steps[0].run: unknown step"),
+    "extensions": Part(
+        ("features/extensions",),
+        "scenario/spec/features.py",
+        r'    "extensions",\n',
+        ("run", "extensions.yaml", "--allow-commands"),
+        "No module named 'swimnomad.features.extensions'",
+        status=1,
+    ),
     "model": Part(
         ("sim/model", "scenario/backends/model", "scenario/launching/model.py"),
         "scenario/spec/capabilities.py",
@@ -108,7 +121,7 @@ def test_engine_works_without(name, tmp_path):
         status, output = python(tmp_path, "swimnomad", *words)
         assert status == 0, output
     status, output = python(tmp_path, "swimnomad", *part.use)
-    assert status == 2, output
+    assert status == part.status, output
     assert part.error in output
     options = ("-q", "-m", QUICK, "-p", "tests.features.skip_missing", "--ignore=tests/sim/model")
     status, output = python(tmp_path, "pytest", *options, *ENGINE_TESTS)

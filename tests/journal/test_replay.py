@@ -197,7 +197,7 @@ def test_values_are_decoded_by_type_annotation() -> None:
 
 
 def test_shipped_schema_is_up_to_date() -> None:
-    """Regenerate with: python -m swimnomad.journal.schema > docs/journal.schema.json"""
+    """Regenerate it with `make generate`."""
     assert (ROOT / "docs" / "journal.schema.json").read_text() == schema_text()
 
 

@@ -15,6 +15,11 @@ EXCLUDED = {
     "cluster.app-dir": "reads a directory",
     "cluster.app-members": "runs a function of an application with its own gossip protocol",
     "step.restart.program": "runs a program",
+    "modules": "runs the user's code",
+    "figures": "names the user's code",
+    "cluster.policy": "names the user's code",
+    "cluster.groups.policy": "names the user's code",
+    "step.run": "runs a command",
     "adapt": "applies only to options of the command line",
 }
 """The keys that are never generated, with the reason. All others are."""

@@ -13,9 +13,9 @@ from itertools import islice
 
 import swimnomad
 from swimnomad.errors import ConfigError
+from swimnomad.scenario import steps
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.steps import STEPS
 from tests.properties.schema_keys import SCHEMA, declared, subkeys, used
 from tests.properties.schema_values import NAMES, Sampler
 
@@ -32,6 +32,7 @@ TOP = subkeys(SCHEMA, "")
 CLUSTER, NETWORK = (subkeys(TOP[name][0]["anyOf"][0], name) for name in ("cluster", "network"))
 SETTINGS = subkeys(SCHEMA["$defs"]["settings"], "settings")
 STEP, CHECK = (SCHEMA["$defs"][name]["anyOf"][0] for name in ("step", "expectation"))
+STEPS = {word: kind for word, kind in steps.STEPS.items() if word in subkeys(STEP, "step")}
 FREQUENT_KEYS = {"app": 0.05, "product": 0.7, "raft": 0.25, "zones": 0.25, "start": 0.8}
 """The keys of `cluster` on which many other features depend, and the probability of trying each."""
 

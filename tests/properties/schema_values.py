@@ -131,6 +131,7 @@ class Sampler:
             return {name: self.value(schema["additionalProperties"], path) for name in names}
         known = subkeys(schema, path)
         words = [form["required"][0] for form in schema.get("oneOf", ())]
+        words = [word for word in words if word in known]
         keys = list(schema.get("required", ()))
         if focused := self.towards_focus(known):
             keys.append(rng.choice(focused))

@@ -27,7 +27,8 @@ def test_excluded_key_exists(path):
     first, *keys = path.split(".")
     schema = SCHEMA["properties"].get(first) or SCHEMA["$defs"][first]
     for key in keys:
-        schema = schema["anyOf"][0]["properties"][key]
+        schema = schema.get("anyOf", [schema])[0]
+        schema = (schema.get("additionalProperties") or schema)["properties"][key]
     assert schema
     assert path not in declared(SCHEMA, "")
 

@@ -160,7 +160,7 @@ def check_diagnosis(swimnomad):
         assert outcome.status in (0, 1), outcome
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class WrittenStep(StepSpec):
     """A step in any form that a file allows."""
 
@@ -180,7 +180,7 @@ def check_saved_simulation(document):
     for step in document["steps"]:
         with suppress(UsageError, ExpectationFailed):
             # The public methods take the same mapping as keyword arguments.
-            sim._step(WrittenStep("", {}, {}, step))
+            sim._step(WrittenStep("", {}, {}, written=step))
         with suppress(ExpectationFailed):
             sim.run("3s")
     sim.save("simulation.yaml")

@@ -3,6 +3,7 @@
 import pytest
 
 from swimnomad.base.latency import Latency
+from swimnomad.features.api.steps import RunStep
 from swimnomad.features.servers.steps import (
     AwaitRaftStep,
     DiskStep,
@@ -113,6 +114,7 @@ STEP_TEXTS = {
         "repeat 2 times: kill",
     ),
     "rolling": (RollingStep((TimedStep(KillStep(A)),)), "roll through a, 1 at a time: kill"),
+    "run": (RunStep("./check.sh  1"), "run `./check.sh 1`"),
     "rollout": (RolloutStep(A), "restart a in a rollout, 1 at a time"),
 }
 

@@ -121,8 +121,12 @@ def test_tags_of_the_cluster_reach_the_member_lists(kind):
         assert [member.tags["team"] for member in cluster.members("node-1")] == ["payments"] * 3
 
 
+STEP_METHODS = {word: kind for word, kind in STEPS.items() if word != "run"}
+"""A script starts its own commands."""
+
+
 def test_every_step_and_check_is_a_method():
-    for word in STEPS:
+    for word in STEP_METHODS:
         assert getattr(Simulation, python_name(word)) is getattr(type(steps), python_name(word))
     assert {name for name in dir(checks) if name[0] != "_"} == set(map(python_name, CHECKS))
 
@@ -132,7 +136,7 @@ REQUIRED |= {"as_": "failed", "max": 1, "duration": 1, "steps": steps.kill("each
 
 
 @pytest.mark.parametrize("product", [None, "loki"])
-@pytest.mark.parametrize(("builder", "kinds"), [(steps, STEPS), (checks, CHECKS)])
+@pytest.mark.parametrize(("builder", "kinds"), [(steps, STEP_METHODS), (checks, CHECKS)])
 def test_method_defaults_match_scenario_file_defaults(builder, kinds, product):
     for word in kinds:
         method = getattr(builder, python_name(word))

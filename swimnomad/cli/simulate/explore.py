@@ -29,6 +29,7 @@ lazy from swimnomad.base.prose import plural
 lazy from swimnomad.cli.common.progress import progress_bar
 lazy from swimnomad.cli.simulate.batch_progress import batch_progress
 lazy from swimnomad.scenario.files.masking import shareable_yaml
+lazy from swimnomad.scenario.files.programs import permission_option
 lazy from swimnomad.scenario.files.writing import step_text
 lazy from swimnomad.scenario.steps.base.scenario import Scenario
 lazy from swimnomad.tools.explore.search import Found, OnProgress, OnShrink, SearchReport, search
@@ -112,7 +113,9 @@ def command(
 
     With cluster.app or a Python program, it searches for failed assertions and uncaught exceptions
     in your code instead, for test programs that do not finish, and for member lists that do not
-    converge. Of the scenario's checks, it keeps only `finished`.
+    converge.
+
+    Of the scenario's checks, it keeps only `finished`, and your own checks that have `always`.
 
     Ctrl-C stops the search and saves the violations found so far.
 
@@ -166,7 +169,7 @@ def command(
     )
     for failure in failures:
         click.echo(failure.details)
-    closing = list(closing_lines(report, scenario.cluster))
+    closing = list(closing_lines(report, scenario))
     for line in closing:
         click.echo(line)
     if junit is not None:
@@ -207,11 +210,7 @@ def _other_cases(report: SearchReport, scenario: Scenario) -> Iterator[Case]:
 def _run_command(file: Path, shrunk: Shrunk) -> str:
     """Return the command that reproduces a violation."""
     words = ["swimnomad", "run", str(file), "--on", "sim", "--seed", str(shrunk.seed)]
-    return shlex.join(words) + _permission(shrunk)
-
-
-def _permission(shrunk: Shrunk) -> str:
-    return " --allow-commands" if shrunk.scenario.cluster.runs_own_code else ""
+    return shlex.join(words) + permission_option(shrunk.scenario)
 
 
 def _scenario_text(file: Path, found: Found, search_command: str) -> str:

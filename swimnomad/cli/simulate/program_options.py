@@ -9,6 +9,7 @@ import click
 lazy from msgspec.structs import replace
 
 from swimnomad.cli.common.options import option
+lazy from swimnomad.base.user_code import code_permission
 lazy from swimnomad.features.apps.with_app import with_app
 lazy from swimnomad.scenario.files.like import Likeness
 lazy from swimnomad.scenario.files.loader import check_backend, load_tree, read_tree
@@ -26,10 +27,18 @@ binary_option = option(
     help="Executable of the product on hosts. [default: found on PATH]",
 )
 
+
+def _permit_code(ctx: click.Context, _: click.Parameter, is_allowed: bool) -> bool:
+    ctx.with_resource(code_permission(is_allowed=is_allowed, remedy="add --allow-commands"))
+    return is_allowed
+
+
 allow_commands_option = option(
     "--allow-commands",
     is_flag=True,
-    help="Run the app or commands that the scenario or program file names, with your permissions.",
+    callback=_permit_code,
+    help="Run the app, modules or commands that the scenario or program file names, with your"
+    " permissions.",
 )
 
 
@@ -124,7 +133,7 @@ class ProgramChoice:
 
     def apply(self, scenario: Scenario) -> Scenario:
         """Check that the file's commands are allowed. Then apply `--app` or `--binary`."""
-        if self.app:  # It replaces all code that a file can name.
+        if self.app:  # It replaces the programs. The loader has checked modules and steps.
             return with_app(scenario, self.app, self.app_members)
         if not self.allow_commands:
             check_commands_allowed(scenario, "add --allow-commands")

@@ -22,6 +22,7 @@ from swimnomad.cli.simulate.packet_options import (
     packet_options,
 )
 from swimnomad.errors import UsageError
+lazy from swimnomad.base.user_code.modules import find_module
 lazy from swimnomad.cli.common.output import echo_line, json_text
 lazy from swimnomad.journal.ending import JournalEnding
 lazy from swimnomad.journal.replay import replay
@@ -35,6 +36,11 @@ lazy from swimnomad.tools.captures.trace import CaptureTrace
     "path", metavar="FILE", type=click.Path(exists=True, dir_okay=False, path_type=Path)
 )
 @option("--node", metavar="NAME", help="Name of the node in the journal. Optional with --packets.")
+@option(
+    "--module",
+    metavar="FILE",
+    help="Python file or module with the node's policy, to run with your permissions.",
+)
 @json_option
 @packet_options
 @option(
@@ -48,6 +54,7 @@ def command(
     *,
     path: Path,
     node: str | None,
+    module: str | None,
     as_json: bool,
     packets: PacketOptions | None,
     key_file: Path | None,
@@ -72,11 +79,12 @@ def command(
         raise click.UsageError("Missing option '--node'. To see the messages, use --packets")
     if key_file is not None:
         raise click.UsageError("--key-file requires a capture and --packets")
+    code = find_module(module) if module else None
     with _opened(path) as file:
         if is_capture(file):
             raise UsageError("a capture has no inputs to replay; to decode it, use --packets")
         with _journal_lines(file) as lines:
-            result = replay(lines, node)
+            result = replay(lines, node, code)
     difference = result.difference
     if as_json:
         found = {"node": node, "equal": difference is None, **msgspec.to_builtins(result)}
@@ -93,6 +101,8 @@ def command(
         echo_line(f"  replay:  {difference.found or 'no such effect'}")
         echo_line(f"  written by swimnomad {result.written_by}, replayed by {__version__}")
         click.echo("  Either the protocol has changed since then, or the file was edited.")
+    if result.changed_module and not as_json:
+        echo_line(f"  {result.changed_module} has changed since the journal was written.")
     return 0 if difference is None else OPERATION_FAILED
 
 

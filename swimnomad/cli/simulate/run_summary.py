@@ -7,8 +7,16 @@ from swimnomad.base.prose import abbreviated, plural
 from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.results.result import Result, figures_in
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.batch import sample
-from swimnomad.tools.batch.measures import CONVERGENCE, MEASURES, UNKNOWN, estimate, show_number
+from swimnomad.tools.batch import measures, sample
+from swimnomad.tools.batch.measures import (
+    CONVERGENCE,
+    MEASURES,
+    UNKNOWN,
+    estimate,
+    measures_with,
+    own_figures,
+    show_number,
+)
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
@@ -94,6 +102,16 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
             continue
         value = show_number(estimate(runs.values(name), measure.quantity).value, measure.quantity)
         yield f"{measure.label}: {value} {'in the median run' if measure.is_time else 'on average'}"
+    own = own_figures(results[0])
+    for name, measure in measures_with(own).items():
+        if name in own:
+            found = estimate([measure.value(run) for run in results], measure.quantity)
+            value, interval = (
+                show_number(found.value, measure.quantity),
+                measures.show_interval(found, measure.quantity),
+            )
+            how = "on average" if measure.quantity.is_whole else "in the median run"
+            yield f"{name}: {value} {how}" + ("" if interval == "–" else f" ({interval})")
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
         medians = [run.detection.p50_s for run in results if run.detection.p50_s is not None]

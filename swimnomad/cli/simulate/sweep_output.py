@@ -21,7 +21,6 @@ from swimnomad.cli.common.failures import Unwritten, writing
 from swimnomad.cli.common.progress import run_progress
 from swimnomad.cli.simulate.report_directory import INDEX
 from swimnomad.errors import UsageError
-from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.sweep.limit.page import limit_page
@@ -198,7 +197,8 @@ def _columns(table: SweepTable, checked: Container[str]) -> Iterator[_Column]:
     for name in table.shown:
         is_significant = any(one.changes.get(name) or one.worse_in == name for one in found)
         cells = [one.cell(name) for one in found]
-        yield _Column(MEASURES[name].title, cells, is_significant, is_checked=name in checked)
+        is_checked = name in checked or name in found[0].figure_definitions
+        yield _Column(table.measure(name).title, cells, is_significant, is_checked=is_checked)
 
 
 def _cell(lines: Sequence[str]) -> Text:

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable
 import trio
 
 from swimnomad.base.file_limit import lift_file_limit
-from swimnomad.errors import OperationError, SwimnomadError, UsageError
+from swimnomad.errors import OperationError, SwimnomadError, UsageError, UserCodeError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
 from swimnomad.live.agent.console import Console
 from swimnomad.live.logs.log import AgentLog, Level, level_of
@@ -108,6 +108,8 @@ class _Program:
             self._console.complain(str(error))
         except UsageError as error:
             self._console.complain(f"Error starting agent: {error}")
+        except UserCodeError as error:
+            self._console.complain(error.as_last_words())
 
     async def _handle_signals(self, signals: AsyncIterator[int], everything: trio.Nursery) -> None:
         async for number in signals:

@@ -24,7 +24,7 @@ from swimnomad.nomad.config.addresses import first_private_address, is_unspecifi
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.protocol.gossip_settings import check_for_agents, given_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
+from swimnomad.protocol.swim.config import PROFILES, ZONE_TAG, SwimConfig, profile_settings
 lazy from swimnomad.nomad.config.origins import check_origin
 
 Service = Literal["http", "rpc", "serf"]
@@ -177,8 +177,9 @@ class AgentConfig(Redacted, frozen=True):
             "nonvoter": "1" if server.non_voting_server else "",
             "ap_zone": server.redundancy_zone,
             "ap_version": server.upgrade_version,
+            ZONE_TAG: self.gossip.zone,
         }
-        optional = ("id", "bootstrap", "expect", "nonvoter", "ap_zone", "ap_version")
+        optional = ("id", "bootstrap", "expect", "nonvoter", "ap_zone", "ap_version", ZONE_TAG)
         return {key: value for key, value in tags.items() if value or key not in optional}
 
     def serf_config(self, node_id: str = "") -> SerfConfig:
@@ -201,7 +202,7 @@ class AgentConfig(Redacted, frozen=True):
             SwimConfig,
         )
         config = SerfConfig(
-            swim=swim,
+            swim=msgspec.structs.replace(swim, policy=self.gossip.policy_choice()),
             tags=self.server_tags(node_id),
             protocol_version=4,
             reconnect_timeout=72 * 3600.0,
@@ -243,6 +244,8 @@ class AgentConfig(Redacted, frozen=True):
             check_for_agents(given_settings(self.gossip))
         except UsageError as error:
             raise ConfigError(f"gossip.{error}") from None
+        if not self.gossip.policy and (self.gossip.policy_source or self.gossip.policy_parameters):
+            raise ConfigError("gossip.policy_source and policy_parameters require gossip.policy")
         if self.gossip.serf_rpc_address is not None:
             self._validate_serf_rpc()
         for name in self.rpc.__struct_fields__:

@@ -3,16 +3,23 @@
 Durations are in seconds.
 """
 
+from collections.abc import Mapping
 from typing import Annotated, Literal
+
+import msgspec
+from msgspec import UNSET, UnsetType
 
 from swimnomad.base.names import Address
 from swimnomad.base.suggestions import choices
+from swimnomad.base.user_code import Reference
 from swimnomad.base.values import Redacted, Value
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.addresses import is_ip, split_advertise
 from swimnomad.nomad.config.keys import KeyKind
 from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.gossip_settings import SettingsGiven
+from swimnomad.protocol.swim.config import PolicyChoice
+lazy from swimnomad.base.user_code.modules import find_module, module_with
 lazy from swimnomad.nomad.config.ciphers import CIPHER_SUITES, TLS_VERSIONS, split_suites
 
 SERF_RPC_PORT = 7373
@@ -203,6 +210,10 @@ class GossipConfig(SettingsGiven, frozen=True, kw_only=True):
         serf_rpc_auth: Auth token that Serf RPC clients must present.
         serf_rpc_gathers: Coalesce events for Serf RPC clients, as Serf agents do.
         name_conflict_vote: Resolve a name conflict by a vote on which server must shut down.
+        policy: A user's policy, as `FILE.py:CLASS` or `MODULE:CLASS`.
+        policy_source: The text of that file, which is then not read.
+        policy_parameters: The policy's parameters. Durations are numbers of seconds.
+        zone: The value of the tag `zone`, which policies read.
     """
 
     profile: str = "nomad"
@@ -218,6 +229,26 @@ class GossipConfig(SettingsGiven, frozen=True, kw_only=True):
     serf_rpc_auth: str = ""
     serf_rpc_gathers: bool = False
     name_conflict_vote: bool = False
+    policy: str = ""
+    policy_source: str = ""
+    policy_parameters: Mapping[str, str] = msgspec.field(default_factory=dict)
+    zone: str = ""
+
+    def policy_choice(self) -> PolicyChoice | UnsetType:
+        """Return the agent's policy, if it has one. This reads its file, but runs nothing.
+
+        Raises:
+            ConfigError: The policy is malformed, or its module is missing.
+        """
+        if not self.policy:
+            return UNSET
+        name, _, kind = self.policy.rpartition(":")
+        if not (name and kind.isidentifier()):
+            raise ConfigError(
+                f"gossip.policy is {self.policy!r}; expected FILE.py:CLASS or MODULE:CLASS"
+            )
+        module = module_with(name, self.policy_source) if self.policy_source else find_module(name)
+        return PolicyChoice(Reference(module, kind), tuple(self.policy_parameters.items()))
 
     @property
     def serf_rpc_address(self) -> Address | None:

@@ -4,6 +4,9 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
+from msgspec import UNSET, UnsetType
+
+from swimnomad.base.user_code import Reference
 from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.addresses import AllowedNetworks
@@ -16,6 +19,15 @@ PROTOCOL_MAX = 5
 PACKET_BYTES_MIN = 128
 DATAGRAM_BYTES_MAX = 65_507
 """Maximum payload of a UDP packet over IPv4, in bytes."""
+ZONE_TAG = "zone"
+"""The tag from which a policy learns a member's zone."""
+
+
+class PolicyChoice(Value, frozen=True):
+    """A subclass of `Policy`, with the text of each parameter that is set; see `policy.py`."""
+
+    code: Reference
+    parameters: tuple[tuple[str, str], ...] = ()
 
 
 class SwimConfig(Value, frozen=True):
@@ -111,6 +123,8 @@ class SwimConfig(Value, frozen=True):
     """Maximum number of pending indirect pings for peers. Excess requests are dropped."""
     name_bytes_max: int = NAME_BYTES_MAX
     """Maximum length of a peer's name in bytes. A longer name would not fit in a packet."""
+    policy: PolicyChoice | UnsetType = UNSET
+    """The user's replacement for some of the node's decisions, if any."""
 
     @property
     def membership_broadcasts_max(self) -> int:

@@ -22,6 +22,7 @@ from swimnomad.protocol.swim.events import HealthChanged, InputDropped
 from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.protocol.swim.members import MemberTable, NodeEntry, Rules
 from swimnomad.protocol.swim.remarks import NoteRemark, Remark
+from swimnomad.protocol.swim.selection import Accept, Decisions, Purpose, select_random
 from swimnomad.protocol.swim.sent_kinds import SentCounts
 
 SEQUENCE_MASK: Final = 0xFFFF_FFFF
@@ -41,6 +42,7 @@ class SwimContext:
         own: The local node's table entry. Set by `Start`.
         effects: Effects requested so far for the current input.
         counters: Counters by name. Per-packet counters are attributes; see `udp_counters`.
+        policy: The user's decisions; None if the node makes all of them as memberlist does.
         note_sample: Optional callback for metric samples.
         note_remark: Optional callback for diagnostics.
         sent: Optional counters of sent messages by kind; see `sent_kinds`.
@@ -71,6 +73,7 @@ class SwimContext:
         "note_sample",
         "now",
         "own",
+        "policy",
         "protocol",
         "queue",
         "rng",
@@ -99,6 +102,7 @@ class SwimContext:
             dead_node_reclaim_time=config.dead_node_reclaim_time,
         )
         self.table = MemberTable(rng)
+        self.policy: Decisions | None = None
         self.queue = TransmitLimitedQueue(config.retransmit_mult, config.membership_broadcasts_max)
         self.awareness = Awareness(config.awareness_max_multiplier)
         self.allowed = AllowedNetworks(config.cidrs_allowed)
@@ -184,6 +188,12 @@ class SwimContext:
     def port_of(self, port: int) -> int:
         """Return a member's effective port. Before protocol 2, all members shared one port."""
         return port if port and self.protocol >= 2 else self.own.port
+
+    def select(self, purpose: Purpose, count: int, accept: Accept) -> list[NodeEntry]:
+        """Return up to `count` random members that `accept` allows, or those of the policy."""
+        if self.policy is None:
+            return select_random(self.table, count, accept, self.rng)
+        return self.policy.select(purpose, count, accept)
 
     def has_others(self) -> bool:
         """Return whether any other member is alive or suspect."""

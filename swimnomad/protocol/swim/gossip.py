@@ -16,7 +16,6 @@ from typing import Final
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.datagrams import Sender
 from swimnomad.protocol.swim.members import NodeEntry
-from swimnomad.protocol.swim.selection import select_random
 from swimnomad.protocol.swim.ticker import Ticker
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.protocol.wire.messages import NodeState
@@ -62,7 +61,7 @@ class Gossiper:
         if not has_news:
             return  # Consume no randomness, so skipping idle ticks cannot change the run.
         count = context.config.gossip_nodes
-        self._sender.gossip(select_random(context.table, count, self.gets_gossip, context.rng))
+        self._sender.gossip(context.select("gossip_targets", count, self.gets_gossip))
 
     def let_rest(self, allowed: bool) -> None:
         """Set whether idle ticks are skipped."""

@@ -56,6 +56,8 @@ class Inbox:
         except MalformedMessage as error:
             context.drop(source, "datagram", str(error), error.category)
             return
+        if context.policy is not None:
+            context.policy.on_messages(packet.messages, source)
         context.can_remind = True
         if self.reorders_messages:
             self._on_messages(packet.messages, source)

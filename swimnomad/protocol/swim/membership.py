@@ -255,7 +255,9 @@ class Membership:
         entry.incarnation = claim.incarnation
         context.table.set_state(entry, NodeState.SUSPECT, context.now)
         accuser = self._accuser_of(claim)
-        entry.suspicion = Suspicion(context.config, len(context.table), accuser, context.now)
+        timeouts = () if context.policy is None else context.policy.suspicion_timeouts(entry)
+        nodes = len(context.table)
+        entry.suspicion = Suspicion(context.config, nodes, accuser, context.now, timeouts)
         timer = SuspicionTimeout(entry.name, entry.incarnation)
         context.set_timer(timer, entry.suspicion.deadline)
         context.emit(view_of(entry, NodeSuspected, accuser=claim.accuser))

@@ -20,6 +20,8 @@ from functools import partial
 from types import MappingProxyType
 from typing import Any, Final, assert_never
 
+from msgspec import UNSET
+
 from swimnomad.base.names import Address, Stream, ip_of_host
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import MalformedMessage, UsageError
@@ -121,6 +123,7 @@ class SwimNode:
 
     Raises:
         UsageError: If the configuration is invalid.
+        UserCodeError: If the configuration has a policy, and that fails. So can `handle`.
     """
 
     __slots__ = (
@@ -165,6 +168,11 @@ class SwimNode:
             config, keyring, nonces, compression=config.compression
         )
         self._takes_bare = not self._packets.must_check_label
+        if config.policy is not UNSET:
+            from swimnomad.protocol.swim.policy_calls import PolicyCalls
+
+            self._context.policy = calls = PolicyCalls(config.policy, self._context)
+            self._takes_bare &= not calls.overrides("on_message")
         plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
         self._sender = Sender(self._context, self._packets, plain_packets)
         self.membership = Membership(self._context, self._sender)
@@ -521,9 +529,9 @@ class SwimNode:
             reason = f"alive of {alive.node!r} from outside the allowed networks"
             self._context.drop(source, "network", reason)
 
-    def _on_ack(self, ack: Ack, _: Address) -> None:
+    def _on_ack(self, ack: Ack, source: Address) -> None:
         # Probes and relayed pings share one sequence, so an ack matches at most one of them.
-        if not self._prober.on_ack(ack):
+        if not self._prober.on_ack(ack, source):
             self._relays.on_ack(ack.sequence)
 
     def _on_ping(self, ping: Ping, source: Address) -> None:

@@ -131,6 +131,9 @@ class Prober:
         """Start a probe round, or defer it if one is still in progress."""
         context = self._context
         context.set_timer(_TICK, self._ticker.advance(context.now))
+        if context.policy is not None:
+            for entry in context.policy.new_suspects(self._is_probeable):
+                self._suspect(entry.name, entry.incarnation)
         if self._round is not None:
             self._has_missed_tick = True
         else:
@@ -194,10 +197,11 @@ class Prober:
     # --- the round --------------------------------------------------------------------------------
 
     def _start_round(self) -> None:
-        target = self._next_target()
+        context, target = self._context, self._next_target()
+        if context.policy is not None:
+            target = context.policy.probe_target(target, self._is_probeable)
         if target is None:
             return
-        context = self._context
         config = context.config
         interval = config.probe_interval
         timeout = config.probe_timeout
@@ -208,6 +212,8 @@ class Prober:
                 context.count("degraded.probe")
             if config.lha_probe_timeout:
                 timeout = context.awareness.scale(timeout)
+        if context.policy is not None:
+            timeout = context.policy.probe_timeout(target, timeout)
         now, sequence, own = context.now, context.next_sequence(), context.own
         probe = self._round = ProbeRound(
             sequence,
@@ -240,11 +246,10 @@ class Prober:
         context.remark(DirectPingTimedOut(probe.target.name))
         # Look the target up again, because copy-on-write may have replaced its entry.
         own, target = context.own, context.table.get(probe.target.name) or probe.target
-        helpers = select_random(
-            context.table,
+        helpers = context.select(
+            "helpers",
             context.config.indirect_checks,
             lambda e: e.state is NodeState.ALIVE and e is not own and e is not target,
-            context.rng,
         )
         requests: dict[bool, bytes] = {}
         for helper in helpers:
@@ -283,15 +288,18 @@ class Prober:
         ping = Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
         probe.stream = self._streams.open(probe.address, ping, on_reply, on_failure, probe.deadline)
 
-    def on_ack(self, ack: Ack) -> bool:
+    def on_ack(self, ack: Ack, source: Address) -> bool:
         """Handle an ack and return whether it belongs to the current round."""
         probe = self._round
         if probe is None or probe.sequence != ack.sequence:
             return False
+        context = self._context
+        rtt = context.now - probe.started
         if not probe.is_indirect:
             # Only a direct ack gives a valid RTT. A later one may have come through a helper.
-            rtt = self._context.now - probe.started
-            self._context.emit(PingCompleted(probe.target.name, rtt, ack.payload or b""))
+            context.emit(PingCompleted(probe.target.name, rtt, ack.payload or b""))
+        if context.policy is not None and (not probe.is_indirect or source == probe.address):
+            context.policy.on_ack(probe.target, rtt)
         self._succeed(probe)
         return True
 
@@ -319,10 +327,14 @@ class Prober:
         context.remark(ProbeFailed(probe.target.name, probe.stream))
         context.apply_health(missing)
         self._end(probe)
-        claim = Suspect(probe.target.name, probe.incarnation, context.own.name)
-        self._membership.apply_suspect(claim, context.own.address)
+        if context.policy is None or context.policy.should_suspect(probe.target):
+            self._suspect(probe.target.name, probe.incarnation)
         if self._has_missed_tick:
             self._start_missed_round()
+
+    def _suspect(self, name: str, incarnation: int) -> None:
+        own = self._context.own
+        self._membership.apply_suspect(Suspect(name, incarnation, own.name), own.address)
 
     def _succeed(self, probe: ProbeRound) -> None:
         if self._context.awareness.score:

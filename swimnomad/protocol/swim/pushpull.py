@@ -22,7 +22,6 @@ from swimnomad.protocol.swim.events import ExchangeFailed, NodeView, UserStateRe
 from swimnomad.protocol.swim.inputs import Roster
 from swimnomad.protocol.swim.members import NodeEntry, TableRecords
 from swimnomad.protocol.swim.membership import Membership
-from swimnomad.protocol.swim.selection import select_random
 from swimnomad.protocol.swim.streams import Streams
 from swimnomad.protocol.swim.ticker import Ticker
 from swimnomad.protocol.swim.timers import PushPullTick
@@ -190,8 +189,8 @@ class Exchanger:
             self.has_waited = True
             return
         own = context.own
-        for entry in select_random(
-            context.table, 1, lambda e: e.state is NodeState.ALIVE and e is not own, context.rng
+        for entry in context.select(
+            "sync_targets", 1, lambda e: e.state is NodeState.ALIVE and e is not own
         ):
             peer = entry.address
 

@@ -1,16 +1,44 @@
-"""Random selection of members.
+"""Random selection of members, and the decisions through which a policy can replace it.
 
 Source: memberlist v0.5.1, util.go, kRandomNodes.
 """
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import Literal, Protocol
 
+from swimnomad.base.names import Address
 from swimnomad.protocol.swim.members import MemberTable, NodeEntry
+
+Accept = Callable[[NodeEntry], bool]
+Purpose = Literal["helpers", "gossip_targets", "sync_targets"]
+"""What some members are selected for, as the name of a method of `Policy`."""
+
+
+class Decisions(Protocol):
+    """What a node asks its policy, if it has one. `policy.py` describes each question."""
+
+    def select(self, purpose: Purpose, count: int, accept: Accept) -> list[NodeEntry]: ...
+
+    def probe_target(self, in_turn: NodeEntry | None, accept: Accept) -> NodeEntry | None: ...
+
+    def probe_timeout(self, target: NodeEntry, usual: float) -> float: ...
+
+    def should_suspect(self, target: NodeEntry) -> bool: ...
+
+    def new_suspects(self, accept: Accept) -> list[NodeEntry]: ...
+
+    def suspicion_timeouts(self, suspect: NodeEntry) -> tuple[float, ...]:
+        """Return the timeout for each number of confirmations; empty for the usual ones."""
+        ...
+
+    def on_ack(self, target: NodeEntry, rtt: float) -> None: ...
+
+    def on_messages(self, messages: Iterable[bytes], source: Address) -> None: ...
 
 
 def select_random(
-    table: MemberTable, count: int, accept: Callable[[NodeEntry], bool], rng: random.Random
+    table: MemberTable, count: int, accept: Accept, rng: random.Random
 ) -> list[NodeEntry]:
     """Return up to `count` distinct entries that satisfy `accept`, chosen uniformly at random.
 

@@ -97,6 +97,8 @@ class Suspicion:
     `accuser` is None if the suspicion came from a push/pull, which does not name one. The first
     named accuser is then rebroadcast but not counted as a confirmation, because it may be the
     source of that same suspicion.
+
+    `timeouts` are those of a policy: one for each number of confirmations, up to the number needed.
     """
 
     __slots__ = (
@@ -105,12 +107,21 @@ class Suspicion:
         "_needed",
         "_shortest",
         "_started",
+        "_timeouts",
         "counted",
         "deadline",
         "is_settled",
     )
 
-    def __init__(self, config: SwimConfig, nodes: int, accuser: str | None, now: float) -> None:
+    def __init__(
+        self,
+        config: SwimConfig,
+        nodes: int,
+        accuser: str | None,
+        now: float,
+        timeouts: tuple[float, ...] = (),
+    ) -> None:
+        self._timeouts = timeouts
         self._shortest, self._longest = suspicion_timeouts(config, nodes)
         self._needed = confirmations_needed(config, nodes)
         self._started = now
@@ -125,6 +136,8 @@ class Suspicion:
     def deadline_with(self, confirmations: int) -> float:
         """Return the deadline that would apply with the given number of confirmations."""
         counted = min(confirmations, self._needed)
+        if self._timeouts:
+            return self._started + self._timeouts[counted]
         timeout = remaining_suspicion(counted, self._needed, 0.0, self._shortest, self._longest)
         return self._started + timeout
 

@@ -24,7 +24,7 @@ from swimnomad.scenario.backends.agents.kept_files import (
     run_folder,
 )
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.agent_config import agent_settings
+from swimnomad.scenario.spec.agent_config import agent_settings, policy_keys
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -67,7 +67,7 @@ class ProcessFleet(Fleet):
     ) -> None:
         self._client, self._nursery = client, nursery
         self._directory, self._base, self._has_journals = directory, base, has_journals
-        self._is_up = False
+        self._has_place = self._is_up = False
 
     async def up(self, cluster: ScenarioCluster) -> None:
         # Pick a random loopback subnet, to avoid any cluster that the user is running.
@@ -88,7 +88,10 @@ class ProcessFleet(Fleet):
         )
         stored = StoredCluster.create(spec, self._directory)
         self._place = ProcessPlace(stored, list(cluster.all_places))
+        self._has_place = True
         bind(self._place, self._client, self._nursery)
+        for name in names:
+            self._place.gossip_keys[name] = policy_keys(cluster.node_settings(name))
         await self._place.up()
         self._is_up = True
         faults = Faults(self._place, is_temporary=True)
@@ -109,13 +112,14 @@ class ProcessFleet(Fleet):
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self._place.roster.nodes[name]
-        node.joins = settings.joins
+        node.joins, self._place.gossip_keys[name] = settings.joins, policy_keys(settings)
         await self._place.start(node, wipe=wipe, label=settings.label)
         await self._place.wait_for_answer(node)
         node.condition = "running"
 
     async def save_logs(self, directory: Path) -> None:
-        await self._place.save_logs(directory, is_whole=True)
+        if self._has_place:
+            await self._place.save_logs(directory, is_whole=True)
 
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self._directory_of(name))

@@ -18,11 +18,11 @@ _MODULES = ("views", "failures", "messages", "load", "nodes")
 CHECKS = Vocabulary(CheckKind, (f"{__name__}.{module}" for module in _MODULES), "checks")
 
 
-def is_condition(word: str) -> bool:
-    """Return whether a step can wait for the check with this name."""
-    return CHECKS[word].KIND in ("state", "news") or CHECKS[word] is DetectedCheck
+def is_condition(kind: type[CheckKind]) -> bool:
+    """Return whether a step can wait for a check."""
+    return kind.KIND in ("state", "news") or kind is DetectedCheck
 
 
 def conditions() -> list[str]:
     """Return the names of the checks that a step can wait for."""
-    return list(filter(is_condition, CHECKS))
+    return [word for word, kind in CHECKS.items() if is_condition(kind)]

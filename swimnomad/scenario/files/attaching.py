@@ -46,6 +46,8 @@ def fitted(
     problems = (
         [Problem("cluster.app", "not supported with --attach")] if given.runs_function else []
     )
+    if given.policies:
+        problems.append(Problem("cluster.policy", "not supported with --attach"))
     if scenario.drill and len(attached.members) == 1:
         text = (
             f"needs at least two members, but {attached.members[0]} has no peer to detect a fault"

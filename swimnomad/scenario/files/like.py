@@ -69,6 +69,12 @@ class Likeness(Value, frozen=True):
         sections = _values(root)
         if shape := next((key for key in _SHAPES if key in _values(sections.get("cluster"))), ""):
             raise UsageError(f"--like cannot be used with a scenario that has cluster.{shape}")
+        written = _values(sections.get("cluster"))
+        groups = map(_values, _values(written.get("groups")).values())
+        if any("policy" in keys for keys in (written, *groups)):
+            raise UsageError(
+                "--like would replace the file's policy; use --set cluster.policy=NAME"
+            )
         sections["cluster"] = own["cluster"]
         rollout = _values(own["steps"].value[0]).get(_ROLLOUT) or _mapping({}, root)
         if isinstance(given := sections.get("steps"), yaml.SequenceNode):

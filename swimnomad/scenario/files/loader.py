@@ -20,6 +20,7 @@ import yaml
 from swimnomad.base.node_names import common_prefix, names_besides
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
+from swimnomad.base.user_code import Reference, missing_permission
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, MalformedDocument
 from swimnomad.scenario.expect import CHECKS, conditions, is_condition
@@ -28,7 +29,7 @@ from swimnomad.scenario.files.aliases import with_role_names
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.document import show
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
-from swimnomad.scenario.files.programs import names_programs
+from swimnomad.scenario.files.programs import check_commands_allowed, names_programs
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
@@ -52,6 +53,7 @@ lazy from swimnomad.scenario.files.fault_targets import with_fault_targets
 lazy from swimnomad.scenario.files.like import Likeness
 lazy from swimnomad.scenario.files.network_file import read_named
 lazy from swimnomad.scenario.files.outside import outside
+lazy from swimnomad.scenario.files.own_code.names import OwnNames
 lazy from swimnomad.scenario.files.program_file import find_program, with_files
 lazy from swimnomad.scenario.files.real_programs import with_default_timings
 
@@ -102,18 +104,21 @@ def load_tree(
     is_trusted: bool = False,
     found: AttachedCluster | None = None,
     like: Likeness | None = None,
+    figures: tuple[Reference, ...] = (),
 ) -> Scenario:
     """Load a scenario from YAML nodes, which may have been edited since they were read.
 
     If `on` is None, the scenario is parsed but not validated. With `is_trusted`, errors may quote
     files outside the scenario's directory. With `like`, the nodes must come from `read_tree` with
-    the same value.
+    the same value. `figures` are added to those of the file.
 
     Raises:
         ConfigError: See `load_scenario`.
     """
     reader = Reader(str(path), path.parent, is_trusted=is_trusted)
-    return load_nodes(root, reader, path.stem, on, program=program, found=found, like=like)
+    return load_nodes(
+        root, reader, path.stem, on, program=program, found=found, like=like, figures=figures
+    )
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
@@ -144,6 +149,8 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
         for earlier in all_steps(before.steps):
             parser.note_started(earlier.args)
         step = parser.step(node, "")
+    if any(one.args.command_line for one in all_steps((step,))):
+        raise ConfigError("only a scenario file can run a command")
     if step.at is not None or step.after is not None:
         raise ConfigError("this step runs immediately, so it cannot have `at` or `after`")
     extended = msgspec.structs.replace(before, steps=(*before.steps, step))
@@ -223,6 +230,7 @@ def load_nodes(
     program: str = "",
     found: AttachedCluster | None = None,
     like: Likeness | None = None,
+    figures: tuple[Reference, ...] = (),
 ) -> Scenario:
     """Like `load_tree`, with the caller's reader, which can then report errors at their lines.
 
@@ -232,6 +240,11 @@ def load_nodes(
         reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader)
     scenario = parser.scenario(root, name)
+    if scenario.command_lines and (remedy := missing_permission()):
+        check_commands_allowed(scenario, remedy)
+    if figures:
+        figures = tuple(dict.fromkeys((*scenario.figures, *figures)))
+        scenario = msgspec.structs.replace(scenario, figures=figures)
     if like is not None:
         scenario = like.adapted(scenario)
     if program:
@@ -273,6 +286,7 @@ class _Parser:
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
+        reader.read_policy = lambda node, key: self._own.policy(node, key)
         self._folder = reader.folder
         self.errors = Errors()
         self.cluster = ScenarioCluster()
@@ -286,11 +300,23 @@ class _Parser:
         self._keys: dict[str, list[str]] = {"steps": [], "expect": []}
         """Dotted names of the steps and checks that were read."""
 
+    @cached_property
+    def _own(self) -> OwnNames:
+        return OwnNames(self._reader)
+
+    def _with_own[Kind](self, known: Mapping[str, Kind], word: str) -> Mapping[str, Kind]:
+        """Return the steps or the checks among which to look for a name."""
+        return known if word in known else self._own.extended(known, word)
+
     def scenario(self, root: yaml.MappingNode, name: str) -> Scenario:
         """Parse the valid parts of a scenario, and record errors for the rest."""
         found = self._reader.pairs(root, "")
         parts: dict[str, Any] = {"name": name}
         self._has_duration = "duration" in found
+        if "modules" in found:
+            self._own.load(found.pop("modules"), name)
+            parts["figures"] = self._own.default_figures
+            self._reader.lines.setdefault("figures", self._reader.lines["modules"])
         # The cluster comes first, because its product affects how steps are read.
         for key, node in sorted(found.items(), key=lambda pair: pair[0] != "cluster"):
             with self.errors.collect():
@@ -333,6 +359,8 @@ class _Parser:
             return with_files(cluster, self._reader)
         if key == "network":
             return self._network(found)
+        if key == "figures":
+            return self._own.figures(node)
         if key == "steps":
             return self._readable(node, key, self.step)
         if key == "expect":
@@ -411,12 +439,12 @@ class _Parser:
         is_word = isinstance(node, yaml.ScalarNode) and not is_empty(node)
         if is_word and is_duration(node.value):
             return float(self._reader.quantity(node, key, parse_duration))
-        if is_word and node.value not in CHECKS:
+        if is_word and node.value not in self._with_own(CHECKS, node.value):
             read = parse_or(parse_duration, f"or one of {choices(node.value, conditions())}")
             return float(self._reader.quantity(node, key, read))
         found = self._entry(node, key)
         condition = Condition(self._word("condition", found, CHECKS, (), node, key))
-        if not is_condition(condition.word):
+        if not is_condition(type(condition.args)):
             text = f"expected one of {', '.join(conditions())}, got {condition.word}"
             self._reader.fail(node, key, text)
         return condition
@@ -433,6 +461,10 @@ class _Parser:
         """Parse the single step or check that a mapping contains."""
         reader = self._reader
         words = [name for name in found if name not in others]
+        if words:
+            known = self._with_own(
+                known, next((one for one in words if one not in known), words[0])
+            )
         if len(words) != 1:
             reader.fail(node, key, validate_form.why_not_one(kind, found, known, others))
         word = words[0]
@@ -452,6 +484,8 @@ class _Parser:
             where, known[word], key, special
         )
         self.note_started(args)
+        if isinstance(args, StepKind) and self._folder is not None:
+            args = args.in_directory(self._folder)
         is_over_tcp = reader.product is not None and reader.product.packets == "tcp"
         if isinstance(args, LossStep) and is_over_tcp and f"{key}.transport" not in reader.lines:
             args = msgspec.structs.replace(args, transport="both")
@@ -466,7 +500,7 @@ class _Parser:
         """Return the readers of those arguments of a step that depend on the rest of the file."""
         if not issubclass(kind, StepKind):
             return {}
-        if kind.RUNS_STEPS:
+        if "steps" in kind.__struct_fields__:
             return {"steps": self._steps, "wait": self._after}
         return {"target": self._new_nodes} if kind.ADDS_NODES else {}
 
@@ -525,6 +559,7 @@ class _Parser:
                 within=lambda: self._within(found["within"], key) if "within" in found else None,
                 of=partial(self._read, found, key, "of", str, ""),
                 always=partial(self._read, found, key, "always", bool, False),
+                tolerate=partial(self._read, found, key, "tolerate", Duration, None),
             )
         )
 

@@ -16,6 +16,8 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import map_steps
 
+_RESTORE = f"Secrets in commands and URLs are {REDACTED}. Restore them before a run."
+
 
 def shareable_yaml(scenario: Scenario, comment: str = "") -> str:
     """Return `to_yaml` of a scenario without its secrets. The comment says what was replaced."""
@@ -33,7 +35,7 @@ def shareable_yaml(scenario: Scenario, comment: str = "") -> str:
         with KnownSecrets(program.env):
             result = _masked_commands(without_values)
         if result != without_values:
-            notes.append(f"Secrets in commands and URLs are {REDACTED}. Restore them before a run.")
+            notes.append(_RESTORE)
         return result
 
     cluster = replace(
@@ -43,8 +45,11 @@ def shareable_yaml(scenario: Scenario, comment: str = "") -> str:
             name: masked(one, f"cluster.programs.{name}") for name, one in cluster.programs.items()
         },
     )
+    steps = tuple(map_steps(keyless.steps, lambda args: args.without_secrets()))
+    if steps != keyless.steps:
+        notes.append(_RESTORE)
     lines = [*shown.splitlines(), *dict.fromkeys(notes)]
-    return to_yaml(replace(keyless, cluster=cluster), "\n".join(lines))
+    return to_yaml(replace(keyless, cluster=cluster, steps=steps), "\n".join(lines))
 
 
 def without_keys(scenario: Scenario) -> Scenario:

@@ -55,6 +55,7 @@ class Reader(Document):
 
     Attributes:
         product: The cluster's product, whose own names of settings are accepted.
+        read_policy: Reads the name of a policy, which depends on the modules of the file.
     """
 
     def __init__(
@@ -68,6 +69,7 @@ class Reader(Document):
         super().__init__(source, folder, is_trusted=is_trusted)
         self.has_nomad_clients = has_nomad_clients
         self.product: Product | None = None
+        self.read_policy: Callable[[_Node, str], object]
 
     def read(self, node: _Node, kind: Any, key: str) -> Any:  # noqa: ANN401 - any type of the model
         """Convert a node to the type `kind`; `key` is its dotted name for errors."""
@@ -109,6 +111,8 @@ class Reader(Document):
             return self.quantity(node, key, parse_key)
         if marker == "settings":
             return self._settings(node, key)
+        if marker == "policy":
+            return "" if is_empty(node) else self.read_policy(node, key)
         if marker == "product":
             return "" if is_empty(node) else self.quantity(node, key, parse_product)
         return self.quantity(node, key, QUANTITIES[marker])

@@ -66,6 +66,7 @@ DEFINITIONS: Mapping[str, Json] = {
 }
 _NOTHING: Json = {"type": "null"}
 _FILE: Json = {"description": "a file name, relative to this file", "type": "string"}
+_OWN: Json = {"description": "with `modules`, also their steps and checks", "type": "array"}
 
 
 def scenario_schema() -> Json:
@@ -74,6 +75,10 @@ def scenario_schema() -> Json:
     definitions["latency"] = _latency()
     definitions["bandwidth"] = _bandwidth()
     definitions["product"] = {"enum": list(BY_NAME)}
+    definitions["policy"] = {
+        "description": "memberlist, or a policy from `modules`; with parameters, {name: NAME, …}",
+        "type": ["string", "object"],
+    }
     definitions["settings"] = _settings()
     definitions["after"] = _after()
     definitions["step"] = _words(STEPS, _step_keys())
@@ -85,6 +90,10 @@ def scenario_schema() -> Json:
     kind["properties"] = dict.fromkeys(BUILT_IN, kind["additionalProperties"])
     name = {"description": f"{', '.join(BUILT_IN)}, a key of programs, or a file", "type": "string"}
     definitions["program"] = {"anyOf": [_struct(Program), name]}
+    lists = {
+        key: {"anyOf": [{"type": "array", "items": _ref(entry)}, _ref(entry), _NOTHING]}
+        for key, entry in (("steps", "step"), ("expect", "expectation"))
+    }
     return {
         "$schema": DIALECT,
         "title": "swimnomad scenario",
@@ -93,6 +102,8 @@ def scenario_schema() -> Json:
             {
                 "name": _kind(str),
                 "description": _kind(str),
+                "modules": _kind(tuple[str, ...]),
+                "figures": _kind(tuple[str, ...]),
                 "cluster": {"anyOf": [cluster, _NOTHING]},
                 "network": {"anyOf": [_struct(NetworkSpec), _FILE, _NOTHING]},
                 "duration": _ref("duration"),
@@ -101,18 +112,10 @@ def scenario_schema() -> Json:
                 "settle": _ref("duration"),
                 "drill": _kind(bool),
                 "adapt": {"anyOf": [_struct(Adaptation), _NOTHING]},
-                "steps": {
-                    "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
-                },
-                "expect": {
-                    "anyOf": [
-                        {"type": "array", "items": _ref("expectation")},
-                        _ref("expectation"),
-                        _NOTHING,
-                    ]
-                },
+                **{key: {"anyOf": [*kind["anyOf"], _OWN]} for key, kind in lists.items()},
             },
         ),
+        "anyOf": [{"properties": lists}, {"required": ["modules"]}],
         "$defs": definitions,
     }
 
@@ -154,6 +157,7 @@ def _expectation_keys() -> Json:
         "within": {"oneOf": [_ref("duration"), {"const": "bound"}]},
         "of": _kind(str),
         "always": {"type": "boolean"},
+        "tolerate": _ref("duration"),
     }
 
 

@@ -66,6 +66,7 @@ from swimnomad.scenario.steps.base.survey import Rules
 from swimnomad.scenario.steps.loops import EACH, earliest_start, minimum_length
 lazy from swimnomad.scenario.files.attaching import network_refusals, refusals
 lazy from swimnomad.scenario.spec.validate_groups import group_problems
+lazy from swimnomad.scenario.spec.validate_policies import policy_problems
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -105,7 +106,7 @@ class Validator(StepSurvey):
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario.cluster, on, scenario.attached, scenario.has_outside)
-        self.scenario = scenario
+        self.scenario, self.figures = scenario, scenario.figures
         self._rules: dict[type, Rules] = {}
         self._prepare_for(scenario)
         self._last: StepKind | None = None
@@ -140,6 +141,8 @@ class Validator(StepSurvey):
                 yield from _local(rules.cluster_problems())
             if scenario.cluster.groups:
                 yield from _local(group_problems(scenario.cluster, self.on))
+            if scenario.cluster.policies:
+                yield from _local(policy_problems(scenario.cluster, self.on))
             for rules in self._rules.values():
                 yield from rules.pool_problems()
             yield from setting_name_problems(
@@ -302,7 +305,7 @@ class Validator(StepSurvey):
 
     def condition_problems(self, args: CheckKind, key: str) -> Problems:
         word = Condition(args).word
-        if not is_condition(word):
+        if not is_condition(type(args)):
             yield Problem(key, f"expected one of {', '.join(conditions())}, got {word}")
         # The leader is looked up when the waiting step begins.
         yield from self._check(args, word, f"{key}.{word}", can_lead=True)
@@ -328,6 +331,8 @@ class Validator(StepSurvey):
         yield from self._check(args, word, f"{key}.{word}")
         if sum((expectation.always, at is not None, within is not None)) > 1:
             yield Problem(key, "use only one of at, within and always")
+        if expectation.tolerate is not None:
+            yield from _tolerance_problems(expectation, f"{key}.tolerate")
         if of and of not in self.ids:
             ids = choices(of, self.ids, "(no step has an ID)")
             yield Problem(f"{key}.of", f"unknown step ID {of!r}; expected one of {ids}")
@@ -335,6 +340,9 @@ class Validator(StepSurvey):
         if within == "bound" and not args.HAS_BOUND:
             bounded = ", ".join(one for one, kind in CHECKS.items() if kind.HAS_BOUND)
             yield Problem(f"{key}.within", f"`bound` is supported only by {bounded}")
+        elif within == "bound" and self.cluster.policies and self.cluster.bound(2).margin:
+            text = "the bound is unknown with this policy; give a time, or define its `extra_delay`"
+            yield Problem(f"{key}.within", text)
         begin = self._begins[of] if of else 0.0
         if at is not None and at < begin:
             text = f"{at:g} s is before its step, which starts after {begin:g} s"
@@ -434,6 +442,15 @@ class Validator(StepSurvey):
 
 def _local(found: Iterable[Problem]) -> Problems:
     return (replace(one, is_local=True) for one in found)
+
+
+def _tolerance_problems(expectation: Expectation, key: str) -> Problems:
+    if not expectation.always:
+        yield Problem(key, "requires `always: true`")
+    elif expectation.args.KIND != "state" or expectation.args.IS_SAMPLED:
+        yield Problem(key, f"not supported by {expectation.word}, which cannot become right again")
+    elif not expectation.tolerate:
+        yield Problem(key, "must be greater than 0 s")
 
 
 def _recurrence(args: StepKind, key: str) -> Problems:

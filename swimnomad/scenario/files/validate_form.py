@@ -26,6 +26,7 @@ from swimnomad.scenario.steps.links import PartitionStep
 TOP_KEYS = (
     "name",
     "description",
+    "modules",
     "cluster",
     "network",
     "duration",
@@ -35,11 +36,12 @@ TOP_KEYS = (
     "drill",
     "steps",
     "expect",
+    "figures",
     "adapt",
 )
 STEP_KEYS = ("at", "after", "timeout", "id", "background")
 """The keys that may appear next to the name of a step."""
-EXPECT_KEYS = ("at", "within", "of", "always")
+EXPECT_KEYS = ("at", "within", "of", "always", "tolerate")
 """The keys that may appear next to the name of a check."""
 FORM_LENGTH_MAX = 120
 """Maximum length of a corrected form in an error message."""
@@ -47,6 +49,10 @@ OTHER_WORDS: Mapping[str, str] = {
     "wait": "`after: 10s` on the next step, or `duration: 10s` at the top",
     "sleep": "`after: 10s` on the next step, or `duration: 10s` at the top",
     "add": "`start: 3` for three new nodes, or `start: [NAME, …]`",
+    "exec": "`run`",
+    "shell": "`run`",
+    "script": "`run`",
+    "command": "`run`",
     "crash": "`kill`",
     "stop": "`kill`, `leave` or `pause`",
     "freeze": "`pause`",
@@ -69,8 +75,8 @@ OTHER_WORDS: Mapping[str, str] = {
 NOT_STEPS: Mapping[str, str] = {
     "expect": "checks go under `expect` at the top; give the previous step `id: cut`, and write"
     " `{status: {of: node-1, as: failed, seen-by: node-3}, within: 20s, of: cut}` there",
-    "http": "a scenario file cannot send HTTP requests; check a member list with `status` under"
-    " `expect`, or use a Python script (docs/how-to/python.md)",
+    "http": "a scenario file cannot send HTTP requests itself; check a member list with `status`"
+    " under `expect`, write `run: curl …`, or use a Python script (docs/how-to/python.md)",
 }
 """The errors for things that users try as steps, and that no step does."""
 
@@ -93,7 +99,7 @@ def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
     if word in STEPS:
         return f"{word} is a step; move it under `steps`"
     if word in CHECKS:
-        where = f", or write `after: {word}`" if is_condition(word) else ""
+        where = f", or write `after: {word}`" if is_condition(CHECKS[word]) else ""
         return f"{word} is a check; move it under `expect`{where}"
     if kind == "step" and word in NOT_STEPS:
         return NOT_STEPS[word]
@@ -226,7 +232,8 @@ def _with_form(text: str, form: str) -> str:
 def _form(word: str, arguments: Nodes) -> str:
     if arguments:
         return f"{word}: {{{_pairs(arguments)[:-2]}}}"
-    return f"{word}: true" if accepts_true(CHECKS.get(word) or STEPS[word]) else f"{word}: "
+    kind = CHECKS.get(word) or STEPS.get(word)
+    return f"{word}: true" if kind is None or accepts_true(kind) else f"{word}: "
 
 
 def _pairs(arguments: Nodes) -> str:

@@ -16,8 +16,8 @@ import yaml
 from swimnomad.base.faults import Bandwidth
 from swimnomad.base.latency import Latency
 from swimnomad.base.values import Value
-from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.link_values import LATENCIES, QUANTILES
+from swimnomad.scenario.files.programs import named_modules
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
@@ -26,6 +26,9 @@ from swimnomad.scenario.spec.units import write_bytes, write_duration, write_sha
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
+lazy from swimnomad.base.user_code.modules import resolve
+lazy from swimnomad.protocol.swim.policy import Policy
+lazy from swimnomad.protocol.swim.policy_calls import choice_of, instance_of
 
 LINE_WIDTH = 100
 
@@ -40,6 +43,11 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
     document: dict[str, object] = {"name": scenario.name}
     if scenario.description:
         document["description"] = scenario.description
+    modules = named_modules(scenario)
+    for module in modules:
+        module.check_portable()
+    if modules:
+        document["modules"] = [module.path or module.name for module in modules]
     document["cluster"] = _cluster(scenario.cluster)
     if network := _fields(scenario.network):
         document["network"] = network
@@ -57,6 +65,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["steps"] = [_step(step) for step in scenario.steps]
     if scenario.expect:
         document["expect"] = [_expectation(one) for one in scenario.expect]
+    if modules or scenario.figures:  # Without the key, all figures of the modules would count.
+        document["figures"] = [resolve(figure).word for figure in scenario.figures]
     return _text(document, comment)
 
 
@@ -152,7 +162,7 @@ def _after(after: float | Condition) -> object:
         return write_duration(after)
     value = _arguments(after.args)
     # A bare word, which only means a condition if nothing is said about it.
-    return after.word if value == {} and after.word in CHECKS else {after.word: value}
+    return after.word if value == {} else {after.word: value}
 
 
 def _expectation(expectation: Expectation) -> dict[str, object]:
@@ -166,6 +176,8 @@ def _expectation(expectation: Expectation) -> dict[str, object]:
         written["of"] = expectation.of
     if expectation.always:
         written["always"] = True
+    if expectation.tolerate is not None:
+        written["tolerate"] = write_duration(expectation.tolerate)
     return written
 
 
@@ -228,10 +240,18 @@ def _annotated(value: Any, marker: str) -> object:  # noqa: ANN401 - any value o
             return value if isinstance(value, int) else list(value)
         case "product" | "key" | "target":
             return value
+        case "policy":
+            return value if isinstance(value, str) else written_policy(instance_of(value))
         case "settings":
             return {name: written_value(item, SETTING_KINDS[name]) for name, item in value.items()}
         case _:
             return _QUANTITIES[marker](value)
+
+
+def written_policy(policy: Policy) -> object:
+    """Return the name of a policy, or a mapping with that name and the parameters that are set."""
+    name, parameters = resolve(choice_of(policy).code).word, _fields(policy)
+    return {"name": name, **parameters} if parameters else name
 
 
 def _latency(latency: Latency) -> object:

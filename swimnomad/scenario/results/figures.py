@@ -79,7 +79,7 @@ def figures_of(
         product=scenario.cluster.product or None,
         profile=profile_of(scenario.cluster) if facts.lists.has_membership else None,
     ).with_checks(*checks)
-    return with_figures(result, *(reporter.figures(result) for reporter in reporters))
+    return with_figures(result, *filter(None, (reporter.figures(result) for reporter in reporters)))
 
 
 def _failure_spread(facts: Facts) -> Spread | None:

@@ -6,6 +6,7 @@ from swimnomad.features.drills.figures import FaultCost
 from swimnomad.features.ring.figures import RingEpisode
 from swimnomad.features.servers.figures import LeaderlessPeriod, WriteOutage
 from swimnomad.scenario.facts.user_errors import AppError
+from swimnomad.scenario.results.measures import FigureDefinition
 from swimnomad.scenario.results.result import Spread
 
 class FlatNames(Value, frozen=True):
@@ -75,3 +76,7 @@ class FlatNames(Value, frozen=True):
     def first_logged_error(self) -> AppError | None: ...
     @property
     def fault_costs(self) -> tuple[FaultCost, ...]: ...
+    @property
+    def figures(self) -> dict[str, float | None]: ...
+    @property
+    def figure_definitions(self) -> dict[str, FigureDefinition]: ...

@@ -1,9 +1,9 @@
 """How a number in a result is declared as a figure, so that all tools can show it."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
 from functools import cache
-from typing import NamedTuple, Self
+from typing import Literal, NamedTuple, Self
 
 from swimnomad.base.values import Value
 from swimnomad.scenario.spec.features import declared
@@ -25,6 +25,9 @@ class Quantity(Enum):
     RATE = "1/s"
     BYTES = "B/s"
     HOURLY = "1/h"
+    NUMBER = "without a unit"
+    RATIO = "of any whole"
+    """A fraction too, whose median over runs is given."""
 
     @property
     def is_whole(self) -> bool:
@@ -61,6 +64,22 @@ class Figure(NamedTuple):
         return self.label[0].upper() + self.label[1:]
 
 
+Unit = Literal["", "s", "count", "%"]
+
+
+class FigureDefinition(Value, frozen=True):
+    """The unit of a user's figure, and the first line of its docstring."""
+
+    unit: Unit
+    about: str
+
+    @property
+    def quantity(self) -> Quantity:
+        """How it is shown, and how many runs are summarized."""
+        known = {"s": Quantity.PERIOD, "count": Quantity.COUNT, "%": Quantity.RATIO}
+        return known.get(self.unit, Quantity.NUMBER)
+
+
 class Figures(Value, frozen=True):
     """Base class for the fields that a feature adds to a result, such as its figures.
 
@@ -84,6 +103,10 @@ class Figures(Value, frozen=True):
     def in_brief(self) -> Iterator[str]:
         """Yield the main figures as short phrases, for the line of one seed among many."""
         yield from ()
+
+    def declared(self) -> Mapping[str, FigureDefinition]:
+        """Return the figures that only this run declares. Their values are in `Result.figures`."""
+        return {}
 
     def details(self) -> Iterator[str]:
         """Yield the lines that `--verbose` adds."""

@@ -34,9 +34,13 @@ class Reporter:
         """Yield the checks that every run with the feature has. They precede the scenario's."""
         yield from ()
 
-    def figures(self, result: Result) -> Figures:
-        """Return the feature's fields. `result` has the engine's figures."""
-        raise NotImplementedError
+    def figures(self, result: Result) -> Figures | None:
+        """Return the feature's fields, if it has any. `result` has the engine's figures."""
+        return None
+
+    def completed(self, result: Result) -> Result:
+        """Return a result that has all other fields, with those that are computed from them."""
+        return result
 
     def clauses(self, run: ObservedRun) -> Clauses:
         """Yield what the summary says about the feature."""

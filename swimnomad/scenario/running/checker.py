@@ -32,6 +32,7 @@ from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Counts, Scene
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep
+lazy from swimnomad.scenario.running.tolerance import TolerantJudge
 
 
 class _Unexpired(NamedTuple):
@@ -74,6 +75,8 @@ class Checker(CheckInputs):
             kind = AtJudge
         elif expectation.within is not None:
             kind = WithinJudge
+        elif expectation.tolerate:
+            kind = TolerantJudge
         return kind(expectation, self._scenario, self._stream, self._followers)
 
     @property
@@ -90,8 +93,8 @@ class Checker(CheckInputs):
 
     def time_to_decide(self) -> float:
         """Return how much longer a run without `duration` must last for its untimed checks."""
-        checks = (one.check for one in self._unfinished if one.check and one.result is None)
-        return max((check.time_to_decide() for check in checks), default=0.0)
+        now = self._backend.now
+        return max((judge.time_to_decide(now) for judge in self._unfinished), default=0.0)
 
     def note_trends(self) -> None:
         """Let each undecided check note whether it has become worse since the last call."""

@@ -71,6 +71,10 @@ class Judge:
         """Whether the run must still wait for this check."""
         return self.IS_TIMED and self.result is None
 
+    def time_to_decide(self, now: float) -> float:
+        """Return for how many more seconds a run without `duration` must last for this check."""
+        return self.check.time_to_decide() if self.check and self.result is None else 0.0
+
     @property
     def _evidence(self) -> Evidence:
         assert self.evidence is not None

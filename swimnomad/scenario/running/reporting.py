@@ -13,10 +13,10 @@ from swimnomad.scenario.results.reporter import Ending, Reporter
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.skipping import skipped_sentences, skipped_time
 from swimnomad.scenario.results.summary import summarize, with_notes
-from swimnomad.scenario.results.user_failures import app_check
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import Backend
 lazy from swimnomad.scenario.results.outside import with_outside
+lazy from swimnomad.scenario.results.user_failures import app_check
 
 
 def result_so_far(run: Run[Backend]) -> Result:
@@ -49,6 +49,8 @@ async def _complete(run: Run[Backend], expected: Sequence[CheckResult], ending: 
         load=await run.load(),
         busy_seconds=backend.busy_seconds(),
     )
+    for reporter in reporters:
+        result = reporter.completed(result)
     return _with_summary(run, reporters, result, is_over=ending != "preview")
 
 

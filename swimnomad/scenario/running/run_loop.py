@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import OperationError, UsageError, UserCodeError
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.overseer import Overseer
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
@@ -52,7 +52,7 @@ class RunLoop:
         self._next_turn = 0.0
         self._waiters: list[_Waiter] = []
         self._in_progress: list[Entry] = []
-        self._error: OperationError | None = None
+        self._error: OperationError | UserCodeError | None = None
         self.agenda.on_added = self.upkeep.on_added = self._turn_by
 
     async def start(self) -> None:
@@ -139,7 +139,7 @@ class RunLoop:
     async def _take_turn(self, now: float) -> None:
         try:
             self.backend.inspect_nodes()
-        except OperationError as error:
+        except (OperationError, UserCodeError) as error:
             self._error = error
         while entry := self.agenda.take(now) or self.upkeep.take(now):
             self._in_progress.append(entry)

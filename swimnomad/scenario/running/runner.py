@@ -14,7 +14,7 @@ import math
 import random
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import ClassVar, Final
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.facts.events import CheckResult, StepStarted
@@ -40,7 +40,7 @@ from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
 from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import TimedStep
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 lazy from swimnomad.scenario.running.rollout_driver import RolloutDriver
@@ -217,6 +217,10 @@ class Run[B: Backend]:
         args, context = step.args, self._context
         if isinstance(args, RepeatStep):
             return await run_rounds(self, step, args, label, place)
+        if isinstance(args, DrivingStep):
+            return await args.drive(
+                self, context.for_step(step.identity(place), step.id), label, place
+            )
         names = context.choose((await context.settled(args)).subjects)
         if isinstance(args, RollingStep):
             await run_batches(self, step, args, names, label, place)
@@ -331,5 +335,17 @@ def _is_about_traffic(scenario: Scenario, backend: Backend) -> bool:
     """Return whether a simulation has a load of its own, or zones between which it gossips."""
     cluster = scenario.cluster
     has_load = cluster.background_rate or cluster.payload_keys
-    is_idle = not scenario.steps and (cluster.zones or cluster.definition.has_cpu_estimate)
-    return bool(has_load or is_idle) and capabilities(backend.name).is_simulated
+    is_idle = not scenario.steps and cluster.definition.has_cpu_estimate
+    return bool(has_load or is_idle or cluster.zones) and capabilities(backend.name).is_simulated
+
+
+class DrivingStep(StepKind, frozen=True):
+    """Base class for a step that needs the whole run, for example to choose its inner steps."""
+
+    RUNS_STEPS: ClassVar[bool] = True
+
+    async def drive(
+        self, run: Run[Backend], context: StepContext, label: str, place: str
+    ) -> tuple[str, ...]:
+        """Execute the step, and return the nodes that it acted on; see `StepKind.do`."""
+        raise NotImplementedError

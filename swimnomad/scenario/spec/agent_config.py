@@ -20,10 +20,14 @@ from swimnomad.scenario.spec.settings import agent_keys
 def agent_settings(
     cluster: ScenarioCluster, node: NodeSettings | None = None
 ) -> Mapping[str, object]:
-    """Return the JSON configuration of one agent, or of all, in addition to the flags."""
-    node = node or replace(cluster.node_settings(""), label="")
+    """Return the JSON configuration of one agent, or of all, in addition to the flags.
+
+    That of all lacks their `policy_keys`.
+    """
+    node = node or replace(cluster.node_settings(""), label="", policy=None)
     values = node.values
     gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(node.gossip)}
+    gossip |= policy_keys(node)
     settings: dict[str, object] = {
         "gossip": {**gossip, "label": node.label} if node.label else gossip
     }
@@ -49,3 +53,14 @@ def agent_settings(
     if values["advertise_addr"]:
         settings["advertise"] = {"serf": values["advertise_addr"]}
     return settings
+
+
+def policy_keys(node: NodeSettings) -> dict[str, object]:
+    """Return the keys of the `gossip` block with a node's policy and its zone."""
+    keys: dict[str, object] = {"zone": node.zone} if node.zone else {}
+    if node.policy is not None:
+        code = node.policy.code
+        keys["policy"] = f"{code.module.name}:{code.name}"
+        keys["policy_source"] = code.module.source
+        keys["policy_parameters"] = dict(node.policy.parameters)
+    return keys

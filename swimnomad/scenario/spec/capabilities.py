@@ -56,6 +56,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether a run must be in a child process that has its own namespaces."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
+    runs_image: bool = False
+    """Whether nodes run a container image, which lacks the packages that the user has installed."""
     runs_python: bool = False
     """Whether they can run Python commands on a simulated operating system."""
     has_node_settings: bool = False
@@ -101,7 +103,7 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         runs_programs=True,
         has_node_settings=True,
     ),
-    "compose": Capabilities(launcher="agents:ComposeLauncher"),
+    "compose": Capabilities(launcher="agents:ComposeLauncher", runs_image=True),
     "model": Capabilities(
         implementation="model.backend:ModelBackend",
         launcher="model:ModelLauncher",

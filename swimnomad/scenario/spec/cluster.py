@@ -17,6 +17,7 @@ from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
 from swimnomad.protocol.serf.bounds import ConvergenceBound, bound_of
 from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.config import PolicyChoice
 from swimnomad.scenario.spec.features import declared, feature_of
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.placement import (
@@ -51,6 +52,8 @@ COORDINATE_BYTES = 129
 """Bytes that Serf's network coordinate adds to an ack."""
 FIRST_KEY = bytes(range(32))
 """The gossip key of an encrypted cluster, unless its scenario names another."""
+PolicyName = Annotated[PolicyChoice | Literal["", "memberlist"], "policy"]
+"""A user's policy with its parameters, `memberlist` for none, or empty if it is not set."""
 
 
 class NodeGroup(Value, frozen=True):
@@ -66,6 +69,8 @@ class NodeGroup(Value, frozen=True):
     """The settings that replace those of the cluster."""
     cpu: Share | None = None
     """The fraction of one CPU to which each process is always limited."""
+    policy: PolicyName = ""
+    """The policy that replaces that of the cluster."""
 
 
 _NO_GROUP = NodeGroup(0)
@@ -162,6 +167,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The nodes to which the join addresses of a rejoin resolve, as for `servers`. Default: all."""
     groups: dict[str, NodeGroup] = msgspec.field(default_factory=dict)
     """Parts of the nodes, by name. Each is a target, and may have its own configuration."""
+    policy: PolicyName = ""
+    """The user's replacement for some decisions of SWIM."""
     feature_keys: Annotated[tuple[ClusterKeys, ...], NO_KEY] = ()
     """The keys of the features, where they differ from their defaults. Read them with `of`."""
 
@@ -172,6 +179,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             msgspec.structs.force_setattr(self, "feature_keys", tuple(ordered))
         if self.servers != () or self.clients:
             msgspec.structs.force_setattr(self, "raft", True)
+        if self.policy == "memberlist":
+            msgspec.structs.force_setattr(self, "policy", "")
         if not self.profile:
             profile = (
                 self.definition.profile
@@ -329,6 +338,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         values = {**self.settings, **self.agent_values}
         if group := group or self.node_groups.get(name, ""):
             values |= expand_lifeguard(self.groups[group].overrides)
+        policy = self.group_named(group).policy or self.policy
         return NodeSettings(
             values=values,
             key=self.key_of(values["encrypt"]),
@@ -336,7 +346,15 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             program=programs.get(name, self.main_program),
             is_server=self.is_server(name),
             group=group,
+            policy=None if isinstance(policy, str) else policy,
+            zone=self._places.get(name, "") if self.zones and self.policies else "",
         )
+
+    @property
+    def policies(self) -> list[PolicyChoice]:
+        """The policies of the cluster and of its groups."""
+        chosen = (self.policy, *(group.policy for group in self.groups.values()))
+        return [policy for policy in chosen if not isinstance(policy, str)]
 
     @property
     def node_groups(self) -> Mapping[str, str]:
@@ -509,7 +527,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     def bound(self, nodes: int, silent: int = 1) -> ConvergenceBound:
         """Return the convergence bound of this cluster; see `bound_of`."""
-        return bound_of(self.serf_config, nodes, silent)
+        return bound_of(self.serf_config, nodes, silent, self.policies)
 
     def label_of(self, name: str) -> str:
         """Return a node's initial label, or an empty string."""

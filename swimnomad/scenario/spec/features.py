@@ -35,6 +35,8 @@ FEATURES = (
     "clients",
     "apps",
     "drills",
+    "api",
+    "extensions",
 )
 """The features. Each may import those before it."""
 

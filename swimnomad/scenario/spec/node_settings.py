@@ -6,6 +6,7 @@ from typing import Any
 from swimnomad.base.values import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.protocol.swim.config import PolicyChoice
 
 
 class NodeSettings(Value, frozen=True, kw_only=True):
@@ -23,6 +24,9 @@ class NodeSettings(Value, frozen=True, kw_only=True):
     """Whether it is given the addresses of other nodes to join."""
     group: str = ""
     """The entry of `cluster.groups` that has its further tags and its CPU limit, if any."""
+    policy: PolicyChoice | None = None
+    zone: str = ""
+    """The zone that it announces in a tag, which it does only if the cluster has a policy."""
 
     @property
     def gossip(self) -> dict[str, object]:

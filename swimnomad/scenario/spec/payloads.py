@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from swimnomad.products.product import WITHOUT_RECONNECT
 from swimnomad.protocol.serf.config import UpdateRules
+from swimnomad.protocol.swim.config import ZONE_TAG
+from swimnomad.protocol.wire.tags import encode_tags
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 STATE_BYTES_MAX = 10_000_000
@@ -27,12 +29,16 @@ def long_name(name: str, region: str, length: int) -> str:
     return f"{name}-{random.Random(name).randbytes(missing).hex()[: missing - 1]}"
 
 
-def metadata_of(cluster: ScenarioCluster, name: str) -> bytes:
-    """Return a node's `metadata`: text that differs from that of every other node."""
+def metadata_of(cluster: ScenarioCluster, name: str, zone: str = "") -> bytes:
+    """Return a node's `metadata`: text that differs from that of every other node.
+
+    A zone replaces the start of the text. It has the form of Serf's tags, which policies read.
+    """
+    head = encode_tags({ZONE_TAG: zone}) if zone else b""
     if not cluster.metadata:
-        return b""
+        return head
     data = random.Random(f"{name}/metadata").randbytes(cluster.metadata)
-    return base64.b64encode(data)[: cluster.metadata]
+    return head + base64.b64encode(data)[len(head) : cluster.metadata]
 
 
 def update_rules(cluster: ScenarioCluster) -> UpdateRules | None:

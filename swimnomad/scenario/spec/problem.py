@@ -45,7 +45,11 @@ def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
     """
     fields = msgspec.structs.fields(kind)
     marks = {one.name: getattr(one.type, "__metadata__", ()) for one in fields}
-    return {one.encode_name: one for one in fields if NO_KEY not in marks[one.name]}
+    return {
+        one.encode_name: one
+        for one in fields
+        if NO_KEY not in marks[one.name] and not one.name.startswith("_")
+    }
 
 
 def changed_keys(section: msgspec.Struct) -> list[str]:

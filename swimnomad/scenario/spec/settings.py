@@ -22,7 +22,7 @@ from swimnomad.protocol.gossip_settings import (
     serf_settings,
 )
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.protocol.swim.config import PROFILES, PolicyChoice
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share
@@ -132,6 +132,7 @@ class TunedAgent(AgentConfig, frozen=True):
     is_client: bool = False
     """Whether the node gossips without being a server."""
     further_tags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    policy: PolicyChoice | None = None
 
     def server_tags(self, node_id: str) -> dict[str, str]:
         """Return the node's Serf tags. Those of a client lack the role and the Raft tags."""
@@ -144,6 +145,9 @@ class TunedAgent(AgentConfig, frozen=True):
         """Return the agent's Serf configuration with the overrides applied."""
         settings = {**USUAL, **self.overrides}
         config = serf_settings(settings, AgentConfig.serf_config(self, node_id))
+        if self.policy is not None:
+            swim = msgspec.structs.replace(config.swim, policy=self.policy)
+            config = msgspec.structs.replace(config, swim=swim)
         if self.gossip.compat != "upstream":
             return config
         return msgspec.structs.replace(config, tags=in_go_order(config.tags, node_id))

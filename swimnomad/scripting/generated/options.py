@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict, Unpack
 
+from swimnomad.protocol.swim.policy import Policy
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
 from swimnomad.scripting.arguments import StepResult
@@ -40,6 +41,7 @@ class ClusterOptions(TypedDict, total=False):
     rejoin: Duration
     seeds: int | str | Sequence[str]
     groups: Mapping[str, Mapping[str, object]]
+    policy: Policy | type[Policy] | str
     ring: int | str | Sequence[str]
     app_members: str
     app_dir: str

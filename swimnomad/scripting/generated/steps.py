@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict, Unpack
 
+from swimnomad.protocol.swim.policy import Policy
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
 from swimnomad.scripting.arguments import StepResult

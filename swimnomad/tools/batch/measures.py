@@ -13,14 +13,16 @@ from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
 
+from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
-from swimnomad.scenario.results.measures import Figure, Quantity
-from swimnomad.scenario.results.result import Result, declared_figures, figure_of
+from swimnomad.scenario.results.measures import Figure, FigureDefinition, Quantity
+from swimnomad.scenario.results.result import Result, declared_figures, figure_of, figures_in
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 
 NEVER = math.inf
 """The time recorded for an event that never occurred."""
+_PERCENTAGES = (Quantity.FRACTION, Quantity.PEERS, Quantity.RATIO)
 
 FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
 CLIENTS_DOWN = "running_clients_down"
@@ -310,6 +312,33 @@ MEASURES: Mapping[str, Measure] = {
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
 
+def own_figures(result: Result) -> dict[str, FigureDefinition]:
+    """Return the declarations of the user's figures in a result, by name."""
+    return {name: one for fields in figures_in(result) for name, one in fields.declared().items()}
+
+
+def measures_with(figures: Mapping[str, FigureDefinition]) -> Mapping[str, Measure]:
+    """Return `MEASURES`, followed by the user's figures.
+
+    Raises:
+        UsageError: If one of those has the name of a built-in column.
+    """
+    for name in figures:
+        if name in MEASURES or name in ("seed", "runs", "passed", "failed", "rank", "slowest_seed"):
+            raise UsageError(f"the figure `{name}` has the name of a built-in column; rename it")
+    own = {
+        name: Measure(
+            name, one.quantity, one.about, partial(_own_value, name), is_always_written=True
+        )
+        for name, one in figures.items()
+    }
+    return {**MEASURES, **own} if own else MEASURES
+
+
+def _own_value(name: str, result: Result) -> float | None:
+    return result.figures.get(name)
+
+
 _DISPLAY_FIRST = (
     UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
@@ -320,17 +349,17 @@ _DISPLAY_FIRST = (
 
 
 def display_order(names: Iterable[str]) -> list[str]:
-    """Return the measures to display, with the most harmful first."""
+    """Return the measures to display, with the user's own first, and then the most harmful."""
     places = {name: place for place, name in enumerate(_DISPLAY_FIRST)}
-    shown = (name for name in names if MEASURES[name].is_shown)
-    return sorted(shown, key=lambda name: places.get(name, len(places)))
+    shown = (name for name in names if name not in MEASURES or MEASURES[name].is_shown)
+    return sorted(shown, key=lambda name: (name in MEASURES, places.get(name, len(places))))
 
 
 def show_number(number: float | None, quantity: Quantity) -> str:
     """Format a number with its unit, or as `–` if it is unknown."""
     if number == NEVER and quantity is not Quantity.SECONDS:
         return "–"
-    if quantity in (Quantity.FRACTION, Quantity.PEERS) and number is not None:
+    if quantity in _PERCENTAGES and number is not None:
         return f"{100 * number:.3g}%"
     if quantity.is_whole and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
@@ -366,11 +395,12 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
     """Return the divisor and unit suffix for a number of this magnitude."""
     if number is None or quantity.is_whole or math.isinf(number):
         return 1.0, ""
-    if quantity in (Quantity.FRACTION, Quantity.PEERS):
+    if quantity in _PERCENTAGES:
         return 0.01, "%"
     if quantity is Quantity.BYTES:
         return (1000.0, " kB/s") if number >= 1000 else (1.0, " B/s")
-    return 1.0, {Quantity.RATE: "/s", Quantity.HOURLY: "/h"}.get(quantity, " s")
+    units = {Quantity.RATE: "/s", Quantity.HOURLY: "/h", Quantity.NUMBER: ""}
+    return 1.0, units.get(quantity, " s")
 
 
 def _digits(number: float | None, scale: float) -> str:

@@ -63,7 +63,7 @@ class Sample:
 
     def is_lower_bound(self, name: str) -> bool:
         """Return whether a time is unknown in some run, because its end was not observed."""
-        unended = MEASURES[name].unended
+        unended = name in MEASURES and MEASURES[name].unended
         return bool(unended and self.runs_with(unended))
 
 

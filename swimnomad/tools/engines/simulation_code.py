@@ -6,7 +6,7 @@ from pathlib import Path
 
 SIMULATION_PARTS = (
     *("errors", "base", "protocol", "nomad", "journal", "sim", "products"),
-    *("scenario", "features"),
+    *("scenario", "features", "scripting"),
 )
 """The directories and modules in this package that a simulated run imports."""
 

@@ -119,6 +119,11 @@ def finished_checks(base: Scenario) -> tuple[Expectation, ...]:
     )
 
 
+def own_invariants(base: Scenario) -> tuple[Expectation, ...]:
+    """Return the user's own checks that must pass at all times, whatever the steps."""
+    return tuple(one for one in base.expect if one.args.code and one.always and not one.of)
+
+
 def _possible(cluster: ScenarioCluster, *, is_service: bool) -> list[str]:
     names = [*PROCESS_FAULTS, *LINK_FAULTS, *UDP_FAULTS, *GROWTH_FAULTS]
     if cluster.runs_commands and not cluster.main_program.command:

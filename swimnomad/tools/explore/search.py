@@ -34,6 +34,7 @@ from swimnomad.tools.explore.repertoire import (
     Baseline,
     Repertoire,
     finished_checks,
+    own_invariants,
     repertoire_of,
     requires_recovery,
 )
@@ -114,7 +115,12 @@ def schedule_of(
     base: Scenario, seed: int, number: int, repertoire: Repertoire | None = None
 ) -> Scenario:
     """Return the scenario for run `number` of the search with this seed."""
-    rng, repertoire = random.Random(f"{seed}/{number}"), repertoire or repertoire_of(base)
+    scenario = _random_schedule(base, seed, number, repertoire or repertoire_of(base))
+    return replace(scenario, expect=(*scenario.expect, *own_invariants(base)))
+
+
+def _random_schedule(base: Scenario, seed: int, number: int, repertoire: Repertoire) -> Scenario:
+    rng = random.Random(f"{seed}/{number}")
     if requires_recovery(base):
         return random_recovery_scenario(base, rng, repertoire)
     if repertoire.is_service:
@@ -213,7 +219,8 @@ def _run_baseline(base: Scenario, failing: dict[str, _Failing]) -> Baseline:
     """Run the user's code without random faults, and return what it did."""
     tests = finished_checks(base)
     duration = base.duration if tests else round(length_of(base.steps) + _watch_time(base), 1)
-    scenario = Scenario(base.name, "", base.cluster, base.network, base.steps, tests, duration)
+    expect = (*tests, *own_invariants(base))
+    scenario = Scenario(base.name, "", base.cluster, base.network, base.steps, expect, duration)
     outcome, trace = run_traced(scenario, PLAIN_SEED)
     _note_failure(failing, Trial(0, scenario, PLAIN_SEED, outcome))
     sent = [action for action in trace.actions if action.verb in (SENT_TCP, SENT_UDP)]

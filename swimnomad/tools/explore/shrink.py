@@ -26,7 +26,7 @@ from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.links import ShareStep
-from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
+from swimnomad.tools.explore.repertoire import finished_checks, own_invariants, requires_recovery
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD
 from swimnomad.tools.explore.trial import (
     DIVERGED,
@@ -95,6 +95,8 @@ class Shrinker:
             expect = INVARIANTS_HOLD
         elif failure.invariant == DIVERGED:
             expect = (*expect, replace(CONVERGES, within=None))
+        broken = (one for one in own_invariants(scenario) if one.word == failure.invariant)
+        expect = (*(one for one in expect if not one.args.code), *broken)
         self._best = replace(scenario, expect=expect)
         if not (self._tests or recovers) or failure.invariant == DIVERGED:  # Nothing else ends it.
             self._best = replace(self._best, duration=float(math.ceil(seconds)))

@@ -6,8 +6,9 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from swimnomad.base.user_code import naming_seed
 from swimnomad.base.values import Value
-from swimnomad.errors import ConfigError, OperationError
+from swimnomad.errors import ConfigError, OperationError, UserCodeError
 from swimnomad.features.apps.checks import FinishedCheck
 from swimnomad.features.apps.facts import Applications
 from swimnomad.features.servers.checks import NoLostWritesCheck
@@ -28,6 +29,7 @@ from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.sim.invariants import KEPT_WRITES, RAFT_INVARIANTS
+from swimnomad.tools.explore.repertoire import own_invariants
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
@@ -112,8 +114,9 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     run = simulated_run(scenario, seed, options)
     facts, backend = run.facts, run.backend
     try:
-        result = backend.complete(Player(run).play())
-    except OperationError, ConfigError:
+        with naming_seed(seed):
+            result = backend.complete(Player(run).play())
+    except OperationError, ConfigError, UserCodeError:
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
@@ -176,6 +179,10 @@ def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenIn
     for check in result.checks:
         if check.name == LOST_WRITES and not check.passed and result.lost_data:
             yield BrokenInvariant(LOST_WRITES, check.measured), safe_until == math.inf
+    own = {one.word for one in own_invariants(run.scenario)}
+    for check in result.checks:
+        if check.name in own and check.outcome == "failed":
+            yield BrokenInvariant(check.name, f"{check.expected}: {check.measured}"), True
     recovered_at = -math.inf  # A recovery renews the promise, unless data was at risk.
     for action in (one for one in run.actions if one.step.args.RECOVERS_CLUSTER):
         if action.problem:

@@ -12,7 +12,7 @@ from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.invariants import INVARIANTS, NEED_CALM, RAFT_INVARIANTS
-from swimnomad.tools.explore.repertoire import Repertoire
+from swimnomad.tools.explore.repertoire import Repertoire, own_invariants
 from swimnomad.tools.explore.search import SearchReport
 from swimnomad.tools.explore.trial import UNRECOVERED
 
@@ -38,8 +38,13 @@ def doubts(report: SearchReport, claim: str = "") -> list[str]:
     return reasons
 
 
-def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[str]:
+def closing_lines(report: SearchReport, scenario: Scenario) -> Iterator[str]:
     """Yield the lines that follow the violations. Without any, the last one is the outcome."""
+    cluster, kept = scenario.cluster, own_invariants(scenario)
+    if kept:
+        yield f"also checked: {listed(list(dict.fromkeys(one.word for one in kept)))}"
+    if dropped := {one.word: None for one in scenario.expect if one.args.code and one not in kept}:
+        yield f"not checked: {listed(list(dropped))}; a search needs `always: true`, without `of`"
     for failure in report.unconfirmed:
         yield f"not confirmed by a replay: {failure.text}"
     if report.difference:
@@ -72,12 +77,12 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
 
 def checked_claims(report: SearchReport, scenario: Scenario) -> list[str]:
     """Return what each run of a search was checked for: invariants, or claims about the code."""
-    cluster = scenario.cluster
+    cluster, own = scenario.cluster, dict.fromkeys(one.word for one in own_invariants(scenario))
     if cluster.runs_own_code:
-        return _claims_about_code(report.repertoire, cluster)
+        return [*_claims_about_code(report.repertoire, cluster), *own]
     names = [name for name in INVARIANTS if cluster.raft or name not in RAFT_INVARIANTS]
     has_recovery = any(step.args.RECOVERS_CLUSTER for step in scenario.steps)
-    return [*names, UNRECOVERED] if has_recovery else names
+    return [*names, *[UNRECOVERED] * has_recovery, *own]
 
 
 def _claims_about_code(repertoire: Repertoire | None, cluster: ScenarioCluster) -> list[str]:

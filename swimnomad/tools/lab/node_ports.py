@@ -6,9 +6,9 @@ from contextlib import closing
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.features.api.sim.api import SimApi, api_problem
+from swimnomad.features.api.sim.listeners import Listeners
 from swimnomad.tools.lab.sim_stage import SimStage
-from swimnomad.tools.served.api.api import SimApi, api_problem
-from swimnomad.tools.served.api.listeners import Listeners
 
 ANY_PORT = Address("127.0.0.1", 0)
 

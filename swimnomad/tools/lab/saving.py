@@ -17,6 +17,7 @@ from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.masking import shareable_yaml
+from swimnomad.scenario.files.programs import permission_option
 from swimnomad.scenario.files.real_programs import without_programs
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.launching.sim import simulated_run
@@ -67,7 +68,7 @@ async def save(stage: Stage, name: str = "") -> str:
     comment = (
         f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
     )
-    comment += " --allow-commands" if scenario.cluster.runs_own_code else ""
+    comment += permission_option(scenario)
     for action in stage.actions:
         if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
             comment += f"\nOmitted because it failed: {printable(action.step.planned_text())}"

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 import msgspec
 
+from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.faults import Links
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.launching.building import RunOptions
@@ -17,6 +18,7 @@ from swimnomad.scenario.running.actions import Action, scenario_of_actions
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep
@@ -60,6 +62,8 @@ class Stage:
     """
 
     def __init__(self, scenario: Scenario, backend: str, seed: int) -> None:
+        if scenario.command_lines and capabilities(backend).is_simulated:
+            raise UsageError("the lab cannot simulate a `run` step, which an undo would repeat")
         self.scenario = scenario
         self.seed = seed
         self.head = header_of(scenario, backend, seed)

@@ -17,6 +17,8 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.base.unicode import encodable
 from swimnomad.errors import SwimnomadError
+from swimnomad.features.api.sim.agent import SimAgent
+from swimnomad.features.api.sim.services import HostFaults
 from swimnomad.live.cluster.control import (
     TOKEN_HEADER,
     Command,
@@ -38,9 +40,6 @@ from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.pacing import SLICE
-from swimnomad.tools.served.api.agent import SimAgent
-from swimnomad.tools.served.api.log_files import LogFiles
-from swimnomad.tools.served.api.services import HostFaults
 from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.crashes import Crashes
 from swimnomad.tools.served.description import (
@@ -49,6 +48,7 @@ from swimnomad.tools.served.description import (
     with_short_names,
 )
 from swimnomad.tools.served.gossip.options import PortOptions
+from swimnomad.tools.served.log_files import LogFiles
 
 COLLECTION_INTERVAL = 10.0
 COLLECTION_GROWTH = 1.03

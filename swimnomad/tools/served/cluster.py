@@ -11,6 +11,10 @@ import outcome
 import trio
 
 from swimnomad.errors import UsageError
+from swimnomad.features.api.sim.agent import SimAgent
+from swimnomad.features.api.sim.api import SimApi
+from swimnomad.features.api.sim.listeners import Listeners
+from swimnomad.features.api.sim.rpc_ports import RpcPort
 from swimnomad.live.cluster.state import Condition
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -33,10 +37,6 @@ from swimnomad.tools.pacing import (
     check_speed,
     time_budget,
 )
-from swimnomad.tools.served.api.agent import SimAgent
-from swimnomad.tools.served.api.api import SimApi
-from swimnomad.tools.served.api.listeners import Listeners
-from swimnomad.tools.served.api.rpc_ports import RpcPort
 from swimnomad.tools.served.gossip.backend import ServedBackend, ServedServers
 from swimnomad.tools.served.gossip.connections import CONNECTIONS_MAX
 from swimnomad.tools.served.gossip.gateway import GossipGateway

@@ -4,8 +4,8 @@ import traceback
 from functools import partial
 
 from swimnomad.base.prose import shortened
+from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.logs.log import Level
-from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.cluster import ServedCluster
 
 REASON_LENGTH_MAX = 200

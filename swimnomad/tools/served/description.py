@@ -126,6 +126,8 @@ def _refusal(scenario: Scenario, on: str) -> Problem | None:
         return Problem("cluster.servers", text)
     if capabilities(on).is_simulated:
         return _memory_refusal(scenario)
+    if cluster.policies:
+        return Problem("cluster.policy", "requires --on sim; or use `swimnomad run --on live`")
     if not cluster.definition.has_nomad_core:
         return Problem("cluster.product", f"{cluster.product} requires --on sim")
     if scenario.network != NetworkSpec():

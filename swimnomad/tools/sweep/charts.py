@@ -7,7 +7,7 @@ from functools import cached_property
 from itertools import islice, product
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.batch.measures import MEASURES, show_round
+from swimnomad.tools.batch.measures import show_round
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.epidemic import CURVES_MAX
@@ -144,7 +144,8 @@ def curves(picture: Picture) -> Element:
     """
     along, *others = picture.settings
     series = others[0].values if others else ("",)
-    measure, positions = MEASURES[picture.name], _positions(along)
+    measure = next(iter(picture.combinations.values())).measure(picture.name)
+    positions = _positions(along)
     heading = picture.headings[along.key] + (" (log scale)" if _is_logarithmic(along) else "")
     up = Axis.up_to(_top(picture), TICKS_MAX, lambda tick: show_round(tick, measure.quantity))
     plot = Plot(FRAME, Axis(0, 1, dict(positions), heading), up)

@@ -16,6 +16,7 @@ import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.suggestions import choices
+from swimnomad.base.user_code import Reference
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.protocol.gossip_settings import gossip_settings
@@ -56,6 +57,7 @@ class Grid:
         skip_idle: Whether to set `skip-idle` in every combination.
         load: Loads the edited file, if `on` does not describe its backend.
         like: The running cluster that replaces the file's, before the settings apply.
+        figures: A script's figures, which every combination has besides those of the file.
 
     Raises:
         UsageError: If a setting is repeated or there are too many combinations.
@@ -71,9 +73,10 @@ class Grid:
         skip_idle: bool = False,
         load: Callable[[yaml.MappingNode], Scenario] | None = None,
         like: Likeness | None = None,
+        figures: tuple[Reference, ...] = (),
     ) -> None:
         self.on = on or DEFAULT
-        self._load = load or partial(load_tree, path=path, on=on, like=like)
+        self._load = load or partial(load_tree, path=path, on=on, like=like, figures=figures)
         self.path = path
         self.adapt: Callable[[Scenario], Scenario] = lambda scenario: scenario
         """Changes each scenario after the settings have been applied."""
@@ -242,6 +245,7 @@ def choose_grid(
     *,
     skip_idle: bool = False,
     like: Likeness | None = None,
+    figures: tuple[Reference, ...] = (),
 ) -> tuple[Grid, str]:
     """Return the grid and a note naming its simulator; the note is empty for the default.
 
@@ -251,7 +255,7 @@ def choose_grid(
     Raises:
         UsageError: If the file or a combination is invalid.
     """
-    make = partial(Grid, path, settings, like=like)
+    make = partial(Grid, path, settings, like=like, figures=figures)
     if skip_idle:
         return make(DEFAULT if on == "auto" else on, skip_idle=True), ""
     if on != "auto":

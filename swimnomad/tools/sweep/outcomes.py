@@ -15,8 +15,9 @@ from swimnomad.base.texts import printable
 from swimnomad.base.values import Value
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import describe_timings
-from swimnomad.scenario.results.measures import Quantity
+from swimnomad.scenario.results.measures import FigureDefinition, Quantity
 from swimnomad.scenario.results.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
+from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.tools.batch.check_measures import measures_of_check
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
@@ -29,8 +30,11 @@ from swimnomad.tools.batch.measures import (
     UNKNOWN,
     UNRECOVERED,
     WRITE_OUTAGE,
+    Measure,
     display_order,
     estimate,
+    measures_with,
+    own_figures,
     show_interval,
     show_number,
 )
@@ -44,6 +48,7 @@ from swimnomad.tools.sweep.settings import Setting
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+DIRECTIONS = {-1: "lower", 1: "higher"}
 EXAMPLES_MAX = 3
 """Maximum number of failed or unknown checks for which the conclusion quotes a run."""
 RANK_LEGEND = "Rank 1 is the least harmful."
@@ -71,6 +76,7 @@ class Combination(Value, frozen=True):
         worst: The highest value of each time in any run; null if a run has none.
         lower_bounds: The times whose end was not observed in some run.
         spreads: The median `times_s` of the runs' `event_spread` and `failure_spread`.
+        figure_definitions: The `unit` and the description of the user's figures among the measures.
     """
 
     settings: dict[str, str]
@@ -84,6 +90,11 @@ class Combination(Value, frozen=True):
     worst: dict[str, float]
     lower_bounds: tuple[str, ...]
     spreads: dict[str, tuple[float | None, ...]] = msgspec.field(default_factory=dict)
+    figure_definitions: dict[str, FigureDefinition] = msgspec.field(default_factory=dict)
+
+    def measure(self, name: str) -> Measure:
+        """Return the definition of a measure."""
+        return MEASURES.get(name) or measures_with(self.figure_definitions)[name]
 
     @property
     def runs_passed(self) -> int:
@@ -107,11 +118,11 @@ class Combination(Value, frozen=True):
 
     def show(self, name: str) -> str:
         """Format the estimate of a measure."""
-        return self._bound(name) + show_number(self.value(name), MEASURES[name].quantity)
+        return self._bound(name) + show_number(self.value(name), self.measure(name).quantity)
 
     def cell(self, name: str) -> list[str]:
         """Return the lines of a measure in a table: its value, its interval and its worst run."""
-        quantity = MEASURES[name].quantity
+        quantity = self.measure(name).quantity
         interval = "–" if self._bound(name) else show_interval(self.measures[name], quantity)
         lines = [self.show(name) + ARROWS[self.changes.get(name, 0)], interval]
         if name in self.worst and self.runs > 1:
@@ -147,7 +158,13 @@ class SweepTable(Value, frozen=True):
         """The measures to display, in order. Those that are 0 in every run are left out."""
         return list(filter(self._is_notable, display_order(self.combinations[0].measures)))
 
+    def measure(self, name: str) -> Measure:
+        """Return the definition of a measure."""
+        return self.combinations[0].measure(name)
+
     def _is_notable(self, name: str) -> bool:
+        if name not in MEASURES:  # The user has asked for it.
+            return True
         if least := MEASURES[name].shown_from:
             found = (one.measures[name] for one in self.combinations if name in one.measures)
             return any(least <= estimate.value < NEVER for estimate in found)
@@ -199,13 +216,18 @@ class Outcomes:
         """The first combination and seed that each check has decided, by its outcome and name."""
         self._curves: defaultdict[int, dict[str, array[float]]] = defaultdict(dict)
         """The concatenated `times_s` of each combination's runs, by the field of the result."""
+        self._figures: dict[str, FigureDefinition] = {}
+        """The user's figures in any run so far."""
+        self._measures = MEASURES
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
         self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
         """For each run, a pass flag followed by its measures; NaN if it has not run."""
 
     def add(self, combination: int, result: Result) -> None:
         """Record the result of a run."""
-        numbers = [float(result.passed), *(one.value(result) for one in MEASURES.values())]
+        if (figures := own_figures(result)).keys() - self._figures.keys():
+            self._add_columns(figures)
+        numbers = [float(result.passed), *(one.value(result) for one in self._measures.values())]
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
         for check in result.checks:
             self.checked_measures.update(measures_of_check(check.name))
@@ -223,6 +245,21 @@ class Outcomes:
         if result.skipped:
             self._skipped.add(SkippedTime(0.0, min(result.skipped.jumps, 1), result.skipped.reason))
 
+    def _add_columns(self, figures: Mapping[str, FigureDefinition]) -> None:
+        """Add the columns of some figures, for which the runs so far have no value."""
+        self._figures = {**self._figures, **figures}
+        self._measures = measures_with(self._figures)
+        missing = np.where(np.isnan(self._numbers[:, :, :1]), np.nan, NEVER)
+        added = [missing] * (len(self._measures) + 1 - self._numbers.shape[2])
+        self._numbers = np.concatenate([self._numbers, *added], axis=2)
+
+    def _column(self, name: str) -> int:
+        return list(self._measures).index(name) + 1
+
+    def _plain(self, name: str, number: float) -> float | None:
+        is_count = self._measures[name].quantity in (Quantity.COUNT, Quantity.FRACTION)
+        return int(number) if is_count and math.isfinite(number) else _finite(number)
+
     def has(self, combination: int, seed: int) -> bool:
         """Return whether this run has been recorded."""
         return not math.isnan(self._numbers[combination, seed - self.seeds[0], 0])
@@ -237,8 +274,9 @@ class Outcomes:
         """The names of the measures that have a value in some run, or are always written."""
         return [
             name
-            for name, measure in MEASURES.items()
-            if measure.is_always_written or np.isfinite(self._numbers[:, :, _column(name)]).any()
+            for name, measure in self._measures.items()
+            if measure.is_always_written
+            or np.isfinite(self._numbers[:, :, self._column(name)]).any()
         ]
 
     def table(self) -> SweepTable:
@@ -253,6 +291,7 @@ class Outcomes:
             for place, sample, standing in zip(places, samples, standings, strict=True)
         ]
         sentences = conclusion(samples, variants) if places else []
+        sentences += self._own_changes(places, found)
         sentences += self._quoted_checks()
         sentences += describe_timings(self._timings[place] for place in places)
         skipping = describe_skipping(self._skipped)
@@ -265,6 +304,19 @@ class Outcomes:
             skipping,
             (*sentences, skipping) if skipping else tuple(sentences),
         )
+
+    def _own_changes(self, places: Sequence[int], found: Sequence[Combination]) -> Iterator[str]:
+        """Yield how each of the user's figures compares with the first combination."""
+        for name in self._figures if places[:1] == [0] and len(places) > 1 else ():
+            changed = (pair for pair in zip(places, found, strict=True) if name in pair[1].changes)
+            changes = [
+                f"{DIRECTIONS[one.changes[name]]} with {self.name(place)} ({one.show(name)})"
+                for place, one in changed
+            ]
+            others = some(changes) if changes else "no other combination differed significantly"
+            yield printable(
+                f"`{name}` was {found[0].show(name)} with {self.name(0)}, and {others}."
+            )
 
     def _quoted_checks(self) -> Iterator[str]:
         """Yield what the failed checks measured, and what would decide the unknown ones."""
@@ -281,10 +333,10 @@ class Outcomes:
 
         def values(name: str) -> list[float]:
             if name == FAILED:
-                return list((1 - runs[rows, 0] - runs[rows, _column(UNKNOWN)]).tolist())
-            if name not in MEASURES:  # It belongs to a feature that is missing.
+                return list((1 - runs[rows, 0] - runs[rows, self._column(UNKNOWN)]).tolist())
+            if name not in self._measures:  # It belongs to a feature that is missing.
                 return [NEVER] * len(rows)
-            return list(runs[rows, _column(name)].tolist())
+            return list(runs[rows, self._column(name)].tolist())
 
         return Sample((rows + self.seeds[0]).tolist(), values, sorted(self._failed_checks[place]))
 
@@ -321,8 +373,8 @@ class Outcomes:
         passed, count = int(runs[is_there, 0].sum()), int(is_there.sum())
         measures, changes = {}, {}
         for name in names:
-            column = _column(name)
-            measures[name] = estimate(sample.values(name), MEASURES[name].quantity)
+            column = self._column(name)
+            measures[name] = estimate(sample.values(name), self._measures[name].quantity)
             before, after = first[is_paired, column], runs[is_paired, column]
             if change := is_changed(before.tolist(), after.tolist()):
                 changes[name] = change
@@ -336,11 +388,14 @@ class Outcomes:
             slowest_seed=self._slowest(runs),
             rank=standing.rank,
             worse_in=standing.worse_in,
-            worst={name: max(sample.values(name)) for name in names if MEASURES[name].is_time},
+            worst={
+                name: max(sample.values(name)) for name in names if self._measures[name].is_time
+            },
             lower_bounds=tuple(filter(sample.is_lower_bound, names)),
             spreads={
                 field: _median_curve(times) for field, times in sorted(self._curves[place].items())
             },
+            figure_definitions=self._figures,
         )
 
     def _slowest(self, runs: NDArray[np.float64]) -> int:
@@ -353,7 +408,7 @@ class Outcomes:
             WRITE_OUTAGE,
         )  # the last key has the highest priority
         known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
-        ranks = [-known[:, _column(name)] for name in order if name in MEASURES]
+        ranks = [-known[:, self._column(name)] for name in order if name in MEASURES]
         return int(self.seeds[int(np.lexsort(ranks)[0])])
 
     def rows(self) -> Iterator[Mapping[str, CellValue]]:
@@ -363,7 +418,9 @@ class Outcomes:
             settings = dict(zip((setting.key for setting in self.settings), values, strict=True))
             runs = self._numbers[place]
             for seed in np.flatnonzero(~np.isnan(runs[:, 0])):
-                numbers = {name: _plain(name, float(runs[seed, _column(name)])) for name in names}
+                numbers = {
+                    name: self._plain(name, float(runs[seed, self._column(name)])) for name in names
+                }
                 passed = bool(runs[seed, 0])
                 yield {**settings, "seed": self.seeds[seed], "passed": passed, **numbers}
 
@@ -372,17 +429,6 @@ def _median_curve(times: Sequence[float]) -> tuple[float | None, ...]:
     return tuple(
         _finite(nearest_rank(times[step::SPREAD_STEPS], 0.5)) for step in range(SPREAD_STEPS)
     )
-
-
-def _column(name: str) -> int:
-    return list(MEASURES).index(name) + 1
-
-
-def _plain(name: str, number: float) -> float | None:
-    is_count = MEASURES[name].quantity in (Quantity.COUNT, Quantity.FRACTION) and math.isfinite(
-        number
-    )
-    return int(number) if is_count else _finite(number)
 
 
 def _finite(number: float | None) -> float | None:

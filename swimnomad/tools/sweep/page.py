@@ -9,7 +9,6 @@ from math import prod
 from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
 from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.sweep.charts import BARS_LEGEND, MAPS_MAX, Picture, draw
@@ -46,8 +45,8 @@ def sweep_page(
     measures = [
         tag(
             "section",
-            tag("h2", MEASURES[name].title),
-            tag("p", f"{MEASURES[name].about}", class_="quiet"),
+            tag("h2", table.measure(name).title),
+            tag("p", f"{table.measure(name).about}", class_="quiet"),
             *(
                 tag("div", one, class_="wide")
                 for one in draw(Picture(name, varied, headings, by_values, addresses))
@@ -116,7 +115,7 @@ def _left_out(varied: Sequence[Setting]) -> Element | None:
 def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]) -> Element:
     names = table.shown
     titles = [*(headings[one.key] for one in table.settings), "rank", "passed"]
-    titles += [*(MEASURES[name].title for name in names), "slowest run"]
+    titles += [*(table.measure(name).title for name in names), "slowest run"]
     rows = [
         tag(
             "tr",

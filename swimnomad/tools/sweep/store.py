@@ -1,7 +1,8 @@
 """An on-disk cache of simulation results.
 
-The key is a digest of the loaded scenario, the seed and the simulator's source code. Reformatting
-or renaming a scenario file keeps its results valid, while changing the code invalidates them.
+The key is a digest of the loaded scenario, the seed, and the source of the simulator and of the
+user's modules. Reformatting or renaming a scenario file keeps its results valid, while changing the
+code invalidates them.
 """
 
 import errno
@@ -19,6 +20,7 @@ from swimnomad.errors import UsageError, error_text
 from swimnomad.scenario.results.result import Result, flat_fields, result_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.simulation_code import simulation_version
+lazy from swimnomad.base.user_code.modules import is_self_contained
 
 FILE_NAME = "runs.sqlite"
 STALE_DAYS = 14
@@ -105,6 +107,8 @@ class RunStore:
 
     def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
         """Return the cached result of a run, or None if it is missing or unreadable."""
+        if not is_cacheable(scenario):
+            return None
         if (fields := self.find(run_digest(scenario, seed, on), dict[str, object])) is None:
             return None
         try:
@@ -115,7 +119,8 @@ class RunStore:
 
     def put(self, scenario: Scenario, result: Result) -> None:
         """Cache the result of a run, unless an earlier write failed."""
-        self.keep(run_digest(scenario, result.seed, result.backend), flat_fields(result))
+        if is_cacheable(scenario):
+            self.keep(run_digest(scenario, result.seed, result.backend), flat_fields(result))
 
     def find[Cached](self, key: bytes, kind: type[Cached]) -> Cached | None:
         """Return the value with this key, or None if it is missing or unreadable."""
@@ -158,6 +163,13 @@ class RunStore:
             )
 
 
+def is_cacheable(scenario: Scenario) -> bool:
+    """Return whether a scenario's digest would change with all code that its runs execute."""
+    if scenario.cluster.runs_own_code or scenario.command_lines:
+        return False
+    return all(is_self_contained(module) for module in scenario.modules)
+
+
 def run_digest(scenario: Scenario, seed: int, on: str = "sim") -> bytes:
     """Return the SHA-256 digest of a run's scenario, seed, simulator and simulator code."""
     whole = simulation_version() + scenario_digest(scenario) + f"{seed} {on}".encode()
@@ -172,4 +184,5 @@ def scenario_digest(scenario: Scenario) -> bytes:
     overrides = dict(sorted(scenario.cluster.overrides.items()))
     cluster = msgspec.structs.replace(scenario.cluster, overrides=overrides)
     bare = msgspec.structs.replace(scenario, name="", description="", cluster=cluster)
-    return hashlib.sha256(msgspec.json.encode(bare)).digest()
+    code = [module.digest for module in scenario.modules], cluster.definition.package_digest
+    return hashlib.sha256(msgspec.json.encode((bare, code))).digest()

@@ -1,5 +1,6 @@
 """Substitutes values into the YAML nodes of a scenario file, without changing the original."""
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -17,6 +18,8 @@ from swimnomad.tools.sweep.settings import SettingError, key_parts
 
 SUBSTITUTED_LINE = 0
 """The line that errors give for a substituted value. It cannot occur in a file."""
+_ENTRY = re.compile(r"(?:\]|\bafter|\bwait|\bsteps|\bexpect)\.[^.]+$")
+"""The end of the dotted name of a step or a check."""
 _MARK = yaml.Mark("", 0, SUBSTITUTED_LINE - 1, 0, None, 0)
 
 
@@ -144,8 +147,10 @@ def _pairs(node: yaml.Node | None, part: str, at: str) -> list[tuple[yaml.Node, 
     if isinstance(node, yaml.ScalarNode) and node.value == part:  # a bare word, as `- heal`
         return [(node, yaml.ScalarNode("", "", _MARK, _MARK))]
     word = at.rpartition(".")[2]
+    if word == "policy":
+        return [(_key_node("name"), node)]
     kind = STEPS.get(word) or CHECKS.get(word)
-    if kind is not None and accepts_true(kind) and plain_bool(node):
+    if (kind is None or accepts_true(kind)) and plain_bool(node) and _ENTRY.search(at):
         return []
     if kind is None or not kind.SHORT:
         raise SettingError(f"{at}.{part}", f"{at} is {show(node)}, not a mapping; set {at} instead")

@@ -29,7 +29,7 @@ class Sweep:
         grid: The combinations.
         seeds: Random seeds.
         store: The result cache, or None to disable caching.
-        remedy: How to allow a scenario's `app` to run; empty if it is allowed.
+        remedy: How to allow a scenario's `app` or commands to run; empty if it is allowed.
 
     Raises:
         UsageError: If there are too many runs or a combination is invalid.
@@ -54,10 +54,8 @@ class Sweep:
         self.crashed = ""
         """The combination and seed of the run that hit an internal error, if any."""
         self.store = store
-        for scenario in (one for one in self.scenarios if one.cluster.runs_own_code):
-            self.store = None  # The cache would not notice a change in the user's code.
-            if remedy:
-                check_commands_allowed(scenario, remedy)
+        for scenario in self.scenarios if remedy else ():
+            check_commands_allowed(scenario, remedy)
 
     def find_kept(self) -> int:
         """Load cached results and return how many were found."""

@@ -401,6 +401,8 @@ def _load_scenario(path: Path, like: Likeness | None) -> tuple[Scenario, str]:
     given = load_tree(tree, path, None, like=like)
     if given.cluster.runs_function:
         raise UsageError(f"{path}: tune does not run cluster.app; remove it, or use sweep")
+    if given.cluster.policies:
+        raise UsageError(f"{path}: tune does not run a policy; remove it, or use sweep")
     on = "model" if sum(given.cluster.sizes.values()) > LARGE else "sim"
     if (scenario := for_simulator(given)) == given:
         # Loading it again gives errors with line numbers.

@@ -26,7 +26,7 @@ def parse_cell(cell: str, like: object) -> object:
     match like:
         case bool():
             return {"true": True, "false": False}[cell]
-        case None | "" | ():
+        case None | "" | () | {}:
             return like if cell == "none" else cell
         case str():
             return cell

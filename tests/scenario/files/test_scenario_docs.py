@@ -7,6 +7,7 @@ import msgspec
 import pytest
 import yaml
 
+from swimnomad.base.user_code import code_permission
 from swimnomad.scenario.expect import CHECKS, conditions
 from swimnomad.scenario.files.link_values import LATENCIES, TRACES
 from swimnomad.scenario.files.loader import load_text
@@ -90,5 +91,6 @@ steps:
 """
     if "expect" not in part:
         text += "expect: [{converged: }]\n"
-    scenario = load_text(text)
-    assert load_text(to_yaml(scenario)) == scenario
+    with code_permission(is_allowed=True):
+        scenario = load_text(text)
+        assert load_text(to_yaml(scenario)) == scenario

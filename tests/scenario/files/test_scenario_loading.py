@@ -173,7 +173,7 @@ expect:
         (
             "colour: red\n" + EXPECT,
             1,
-            "colour: unknown key; expected one of name, description, cluster, network, duration",
+            "colour: unknown key; expected one of name, description, modules, cluster, network",
         ),
         (
             "steps:\n  - at: 5\n    kill: node-1\n" + EXPECT,

@@ -164,3 +164,9 @@ def test_schema_accepts_valid_scenario(text: str, validator: Validator) -> None:
 )
 def test_schema_rejects_invalid_scenario(text: str, validator: Validator) -> None:
     assert not validator.is_valid(yaml.safe_load(text))
+
+
+def test_schema_accepts_unknown_steps_and_checks_only_with_modules(validator) -> None:
+    for part in ({"steps": [{"own-step": "node-1"}]}, {"expect": ["own-check"]}):
+        assert not validator.is_valid(part)
+        assert validator.is_valid({"modules": "own.py", **part})

@@ -2,6 +2,7 @@
 
 import pytest
 
+from swimnomad.base.user_code import code_permission
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import check_backend, load_text
@@ -42,7 +43,8 @@ def test_no_error_message_ends_in_an_empty_list(word: str) -> None:
     section = "steps" if word in STEPS else "expect"
     for value in ("{nonsense: 1}", "[]", "{}", "nonsense", "[[]]"):
         try:
-            load_text(f"{section}: [{{{word}: {value}}}]" + ("" if word in CHECKS else EXPECT))
+            with code_permission(is_allowed=True):
+                load_text(f"{section}: [{{{word}: {value}}}]" + ("" if word in CHECKS else EXPECT))
         except ConfigError as error:
             text = str(error)
             assert text == text.rstrip(" :,;"), text

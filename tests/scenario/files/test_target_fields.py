@@ -2,12 +2,12 @@
 
 import pytest
 
+from swimnomad.base.user_code.modules import define, give, objects_given
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.quantities import Target
-from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import NodeStep
 
 DONE = []
@@ -26,9 +26,11 @@ class NudgeStep(NodeStep, frozen=True, tag="nudge"):
 
 
 @pytest.fixture(autouse=True)
-def with_nudge(monkeypatch):
-    monkeypatch.setitem(STEPS._found, "nudge", NudgeStep)
+def with_nudge():
     DONE.clear()
+    with objects_given():
+        give(define(NudgeStep, "step", "nudge", NudgeStep))
+        yield
 
 
 def test_new_step_may_have_an_integer_named_by_and_a_target_with_any_name():

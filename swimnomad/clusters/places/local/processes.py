@@ -1,8 +1,9 @@
 """A local cluster in which each node is an agent process."""
 
 import signal
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
+from functools import cached_property
 
 import msgspec
 import trio
@@ -34,6 +35,11 @@ JOIN_TARGETS_MAX = 3
 
 class ProcessPlace(LocalPlace):
     """Agent processes, which inject their own link faults."""
+
+    @cached_property
+    def gossip_keys(self) -> dict[str, Mapping[str, object]]:
+        """Further keys of the `gossip` block for the next start of each node, by its name."""
+        return {}
 
     def _conditions(self) -> dict[str, Condition]:
         return {name: self.stored.condition(name) for name in self.stored.nodes}
@@ -117,9 +123,10 @@ class ProcessPlace(LocalPlace):
             for other in others[:JOIN_TARGETS_MAX]:
                 flags += ["--retry-join", str(other.place.serf)]
             flags += ["--retry-interval", "1s"]
-        if label:
+        name = next(one.name for one in self.roster.nodes.values() if one.agent_name == record.name)
+        if gossip := {**self.gossip_keys.get(name, {}), **({"label": label} if label else {})}:
             config = self.stored.node_directory(record.name) / "label.json"
-            write_whole(config, msgspec.json.encode({"gossip": {"label": label}}))
+            write_whole(config, msgspec.json.encode({"gossip": gossip}))
             flags += ["--config", str(config.absolute())]
         return flags
 

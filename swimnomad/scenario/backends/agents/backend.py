@@ -5,6 +5,7 @@ import socket  # noqa: TID251 - junk comes from a real socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from itertools import starmap
 from typing import Any
 
 import httpx
@@ -17,7 +18,7 @@ from swimnomad.base.names import Address
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.observer import total_sent
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import OperationError, UsageError, UserCodeError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.protocol.gossip_keys import encode_key
@@ -84,6 +85,7 @@ class AgentsBackend(Backend):
         self._starting: list[str] = []
         self._has_failed = False
         """Whether a program's failure has been raised."""
+        self._policy_error: UserCodeError | None = None
 
     # --- the run ----------------------------------------------------------------------------------
 
@@ -102,6 +104,8 @@ class AgentsBackend(Backend):
         await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
         await self._start_watch(cluster)
+        if cluster.policies:
+            self.watch.keep_running(self._watch_policies)
         for part in self._feature_parts:
             await part.open()
 
@@ -112,15 +116,33 @@ class AgentsBackend(Backend):
         await self.watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:
-        """Stop all agents, and publish the final traffic and packet events."""
+        """Stop all agents, and publish the final traffic and packet events.
+
+        Raises:
+            UserCodeError: If a policy has stopped an agent. That explains any other error.
+        """
         for scope in (*self._starving.values(), *self._scheduled):
             scope.cancel()
         try:
             with trio.CancelScope(shield=True):
                 await self.watch.finish()
+                await self._read_policy_error()
         finally:
             await self.fleet.down()
+        if self._policy_error:
+            raise self._policy_error
         self.watch.publish_packets(self.fleet.journals)
+
+    async def _watch_policies(self) -> None:
+        while True:
+            await trio.sleep(STATUS_TIMEOUT)
+            if self.watch.disconnected:
+                await self._read_policy_error()
+
+    async def _read_policy_error(self) -> None:
+        if self.spec.policies and not self._policy_error:
+            errors = starmap(UserCodeError.in_log, (await self.fleet.logs()).items())
+            self._policy_error = next(filter(None, errors), None)
 
     def new_alarm(self) -> _Alarm:
         return _Alarm(self)
@@ -128,6 +150,9 @@ class AgentsBackend(Backend):
     def inspect_nodes(self) -> None:
         """Raise `ProgramFailed` for the first program that has failed by itself."""
         self.watch.expire()
+        if self._policy_error and not self._has_failed:
+            self._has_failed = True
+            raise self._policy_error
         for node in self.fleet.roster.members.values():
             if node.failure and not self._has_failed:
                 self._has_failed = True

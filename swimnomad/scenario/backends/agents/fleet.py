@@ -7,9 +7,13 @@ implements the steps. A `Fleet` starts and stops processes, network namespaces o
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Protocol
 
+import trio  # noqa: TID251 - real agents run in real time
+
 from swimnomad.base.faults import LinkFault
+from swimnomad.base.redaction import redact
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.roster import Roster
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -87,7 +91,17 @@ class Fleet(ABC):
 
     @abstractmethod
     async def save_logs(self, directory: Path) -> None:
-        """Write what each node has logged during the run to `NAME.log` in a directory."""
+        """Write what each node has logged during the run to `NAME.log` in a directory.
+
+        This also works after `up` has failed.
+        """
+
+    async def logs(self) -> dict[str, str]:
+        """Return what each node has logged during the run, without secrets."""
+        with TemporaryDirectory(prefix="swimnomad-") as directory:
+            await self.save_logs(Path(directory))
+            paths = sorted(await trio.Path(directory).iterdir())
+            return {path.stem: redact(await path.read_text(errors="replace")) for path in paths}
 
     def journals(self, name: str) -> Sequence[Path]:
         """Return a node's journals, one per agent process. Call this after `down`."""

@@ -19,8 +19,7 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.journal.flights import CLOCK_ERROR, PATIENCE, Flight, Flights
 from swimnomad.journal.lines import read_fields
 from swimnomad.journal.losses import Machine
-from swimnomad.journal.recipe import Recipe, make_core
-from swimnomad.journal.types import read_struct
+from swimnomad.journal.recipe import make_core, read_recipe
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.cluster_events import ErrorOccurred, RunObserver
 from swimnomad.protocol.swim.node import SwimNode
@@ -217,5 +216,6 @@ def _matched_packets(
 
 def _gossip_of(boot: Mapping[str, Any]) -> SwimNode | None:
     """Rebuild an agent's SWIM layer from its boot line, in order to decode its packets."""
-    core = make_core(read_struct(Recipe, boot["recipe"]))
+    recipe, _ = read_recipe(boot["recipe"])
+    core = make_core(recipe)
     return core.serf.swim if isinstance(core, NomadCore) else None

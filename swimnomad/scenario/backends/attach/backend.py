@@ -46,6 +46,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.links import HealStep
 
 logger = logging.getLogger(__name__)
@@ -243,7 +244,7 @@ class AttachedBackend(AgentsBackend):
 
 def _note_in_ledger(ledger: Ledger, event: RunEvent) -> None:
     """Keep the description of each fault that lasts until it is healed."""
-    if isinstance(event, StepDone) and STEPS[event.word].is_ended_by(HealStep):
+    if isinstance(event, StepDone) and STEPS.get(event.word, StepKind).is_ended_by(HealStep):
         with ledger.edit() as faults:
             faults.steps[event.step] = event
     elif isinstance(event, FaultEnded):

@@ -42,6 +42,7 @@ from swimnomad.scenario.backends.compose.project import (
     compose_file,
     initial_nodes,
     network_of,
+    new_node,
     with_seeds,
 )
 from swimnomad.scenario.facts.stream import EventStream
@@ -181,7 +182,7 @@ class ComposeFleet(Fleet):
                 self._journals.setdefault(name, []).append(kept)
 
     async def add(self, name: str, settings: NodeSettings) -> None:
-        node = ComposeNode(name, self._next_network, settings.label)
+        node = new_node(name, self._next_network, settings)
         await self._create(with_seeds(node, self._candidates(settings)), has_new_network=True)
 
     async def move(self, name: str) -> None:
@@ -241,7 +242,8 @@ class ComposeFleet(Fleet):
         self._place.extend(added, containers)
 
     async def save_logs(self, directory: Path) -> None:
-        await self.faults.place.save_logs(directory, is_whole=True)
+        if self._place is not None:
+            await self._place.save_logs(directory, is_whole=True)
         for name, earlier in self._earlier_logs.items():
             log = trio.Path(directory, f"{name}.log")
             await log.write_bytes(earlier + await log.read_bytes())

@@ -12,8 +12,9 @@ import msgspec
 
 from swimnomad.base.values import Value
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
-from swimnomad.scenario.spec.agent_config import agent_settings
+from swimnomad.scenario.spec.agent_config import agent_settings, policy_keys
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
 
 JOIN_TARGETS_MAX = 3
 JOURNAL = "/var/lib/swimnomad/journal"
@@ -51,12 +52,19 @@ class ComposeNode(Value, frozen=True):
     network: int
     label: str = ""
     seeds: tuple[int, ...] = ()
+    gossip: Mapping[str, object] = frozendict()
+    """Its `policy_keys`."""
+
+
+def new_node(name: str, network: int, settings: NodeSettings) -> ComposeNode:
+    """Return a node that has no seeds yet."""
+    return ComposeNode(name, network, settings.label, gossip=policy_keys(settings))
 
 
 def initial_nodes(cluster: ScenarioCluster) -> list[ComposeNode]:
     """Return the nodes that a cluster starts with."""
     names = enumerate(cluster.node_regions)
-    nodes = [ComposeNode(name, number, cluster.label_of(name)) for number, name in names]
+    nodes = [new_node(name, number, cluster.node_settings(name)) for number, name in names]
     return [with_seeds(node, nodes) for node in nodes]
 
 
@@ -116,6 +124,7 @@ def _agent(project: Project, node: ComposeNode) -> Mapping[str, object]:
         "server": server,
         "gossip": {
             **settings["gossip"],
+            **node.gossip,
             "profile": cluster.profile,
             "label": node.label,
             "allow_faults": True,

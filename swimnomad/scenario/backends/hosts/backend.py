@@ -16,11 +16,12 @@ from pathlib import Path
 
 import httpx
 import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
 
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.clusters.program_node import TAIL_WIDTH, ProgramFailed
-from swimnomad.errors import OperationError, SwimnomadError, UsageError
+from swimnomad.errors import ConfigError, OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
@@ -46,7 +47,7 @@ from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.steps.base.links import needs_carrier
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import all_steps
+from swimnomad.scenario.steps.base.step import TimedStep, all_steps
 
 log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"
@@ -254,3 +255,19 @@ def check_requirements(scenario: Scenario) -> None:
                 pass
         except UsageError as error:
             raise UsageError(f'the step "starve" needs a cgroup for "cpu": {error}') from None
+
+
+def check_unplanned(step: TimedStep, scenario: Scenario) -> None:
+    """Check that a script's step can run on hosts that were started for this scenario.
+
+    Raises:
+        ConfigError: If it needs something that must be prepared before the nodes start.
+        UsageError: As `check_requirements`.
+    """
+    alone = replace(scenario, steps=(step,))
+    if (requirements_of(alone) - requirements_of(scenario)) & {"cgroup", "small-disk"}:
+        raise ConfigError(
+            f"{step.word}: on hosts, a CPU limit or a full disk must be prepared before the nodes"
+            " start; use that step in a scenario file"
+        )
+    check_requirements(alone)

@@ -3,6 +3,7 @@
 import shutil
 import signal
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import httpx
@@ -273,7 +274,8 @@ class HostsFleet(Fleet):
 
     async def save_logs(self, directory: Path) -> None:
         for name, node in self.nodes.items():
-            shutil.copy(node.directory / "log", directory / f"{name}.log")
+            with suppress(FileNotFoundError):  # It has never been started.
+                shutil.copy(node.directory / "log", directory / f"{name}.log")
 
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self.nodes[name].directory)

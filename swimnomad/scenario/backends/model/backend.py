@@ -63,7 +63,11 @@ class ModelBackend(Backend):
         cluster.tables.check_key_memory = check_key_memory
         cluster.tables.reserve(storm.in_flux)
         has_load_check = any(isinstance(one.args, LoadCheck) for one in scenario.expect)
-        if has_load_check or (self._places.count > 1 and not scenario.steps):
+        if (
+            has_load_check
+            or scenario.cluster.zones
+            or (self._places.count > 1 and not scenario.steps)
+        ):
             cluster.count_members(self._places.zones)
         self._user_events = ModelUserEvents(cluster)
         sent = self._user_events.sent

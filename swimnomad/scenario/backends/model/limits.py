@@ -18,6 +18,7 @@ from swimnomad.scenario.spec.network import LinkSpec, NetworkSpec
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind, Condition
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.boots import BootStep
@@ -47,6 +48,7 @@ WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verif
 CLUSTER_KEYS = (
     *("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start", "compat"),
     *("tags", "metadata", "name-length", "state", "rejoin", "seeds", "groups", "servers"),
+    "policy",  # It has its own error.
 )
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
@@ -82,7 +84,7 @@ def model_problems(scenario: Scenario, available: float | None = None) -> Proble
     yield from model_network_problems(scenario.network, cluster.zones or cluster.by_region)
     yield from _steps(cluster, scenario.steps, "steps")
     for place, expectation in enumerate(scenario.expect):
-        yield from _kind(expectation.word, f"expect[{place}]", CHECKS)
+        yield from _kind(expectation.args, f"expect[{place}]", CHECKS)
     yield from memory_problems(scenario, available)
 
 
@@ -105,10 +107,10 @@ def _steps(cluster: ScenarioCluster, steps: Sequence[TimedStep], above: str) -> 
     for place, step in enumerate(steps):
         key = f"{above}[{place}]"
         if isinstance(step.after, Condition):
-            yield from _kind(step.after.word, f"{key}.after", CHECKS)
-        yield from _kind(step.word, key, STEPS)
+            yield from _kind(step.after.args, f"{key}.after", CHECKS)
+        yield from _kind(step.args, key, STEPS)
         if isinstance(wait := step.args.inner_wait, Condition):
-            yield from _kind(wait.word, f"{key}.{step.word}.wait", CHECKS)
+            yield from _kind(wait.args, f"{key}.{step.word}.wait", CHECKS)
         yield from _steps(cluster, step.args.inner_steps, f"{key}.{step.word}.steps")
         yield from _latency(step.args.sampled_delay, f"{key}.{step.word}.delay")
         if isinstance(step.args, BootStep):
@@ -144,9 +146,11 @@ def _ranges(cluster: ScenarioCluster, overrides: Mapping[str, object], key: str)
         yield Problem(key, str(error))
 
 
-def _kind(word: str, above: str, words: Mapping[str, type[StepKind] | type[CheckKind]]) -> Problems:
-    if not _is_modelled(words[word]):
-        yield from _word(word, above, modelled(words))
+def _kind(
+    args: StepKind | CheckKind, above: str, words: Mapping[str, type[StepKind] | type[CheckKind]]
+) -> Problems:
+    if not _is_modelled(type(args)):
+        yield from _word(word_of(type(args)), above, modelled(words))
 
 
 def _word(word: str, above: str, known: Sequence[str]) -> Problems:

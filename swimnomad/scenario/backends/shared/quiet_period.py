@@ -6,7 +6,7 @@ look right, and nothing has changed for as long as their hidden timers can take.
 
 from collections.abc import Collection, Iterator, Sequence
 
-from swimnomad.protocol.serf.bounds import ConvergenceBound
+from swimnomad.protocol.serf.bounds import ConvergenceBound, policy_disturbance
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend
@@ -55,7 +55,8 @@ class ObservedGossip(ObservedPart):
     def disturbance(self) -> str:
         nodes = self._facts.nodes
         groups = {nodes.places.groups.get(name, "") for name in nodes.running}
-        return "a CPU limit" if any(self._cluster.group_named(one).cpu for one in groups) else ""
+        is_limited = any(self._cluster.group_named(one).cpu for one in groups)
+        return "a CPU limit" if is_limited else policy_disturbance(self._cluster.policies)
 
     def unrest(self, calm: Calm) -> Iterator[Unrest]:
         facts, bound, config = self._facts, self._bound, self._cluster.serf_config
@@ -70,7 +71,8 @@ class ObservedGossip(ObservedPart):
             for name in side
             for suspect in suspects.get(name, ())
         ):
-            yield Unrest("suspicions to end", 2 * bound.detection, count, Sign.MISJUDGED)
+            patience = 2 * bound.detection + bound.margin
+            yield Unrest("suspicions to end", patience, count, Sign.MISJUDGED)
         if not facts.lists.show_suspicions:
             ends = (fault.end for fault in facts.faults.all if fault.end <= calm.since)
             if (last_end := max(ends, default=None)) is not None:
@@ -106,7 +108,7 @@ class ObservedGossip(ObservedPart):
                 misjudged += len(side) - 1 - (len(alive) - len(silent))
                 misjudged += sum(lists.has_wrong_address(name, member) for member in alive)
         if unreachable:
-            probing = self._cluster.bound(size, size - 1).detection
+            probing = self._cluster.bound(size, size - 1).detection + self._bound.margin
             text, sign = "unreachable members to be marked failed", Sign.STATUS
             sign = Sign.MISJUDGED if paused else sign
             yield Unrest(text, probing, unreachable, sign, can_recur=False)

@@ -89,6 +89,7 @@ class SimBackend(Backend):
         features: Container[str] = (),
         observe: Observe | None = None,
         has_journal: bool = True,
+        has_policy: bool = False,
         on_disk_full: Callable[[OSError], None] | None = None,
         on_journal_lines: OnLines | None = None,
         has_invariants: bool = False,
@@ -99,7 +100,9 @@ class SimBackend(Backend):
         self.stream, self.facts = stream, stream.facts
         self._journal = None
         if has_journal:
-            self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
+            self._journal = Journal(
+                seed, journal_path, on_disk_full, on_journal_lines, has_policy=has_policy
+            )
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None
         if logs is not None:
@@ -110,7 +113,7 @@ class SimBackend(Backend):
         if has_invariants:
             self.invariants = Invariants(
                 self.world,
-                bound=lambda nodes: self.spec.bound(nodes).total,
+                bound=lambda nodes: (bound := self.spec.bound(nodes)).total + bound.margin,
                 patience=lambda nodes: self.spec.bound(nodes).patience,
                 address_change=lambda nodes: self.spec.bound(nodes).address_change,
             )

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Literal
 from uuid import UUID
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swimnomad.nomad.config.agent import NODE_ID_BITS, AgentConfig
@@ -16,7 +17,7 @@ from swimnomad.products.program import Program
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.config import profile_settings
+from swimnomad.protocol.swim.config import ZONE_TAG, profile_settings
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -161,7 +162,8 @@ class NodeCores:
             name=self.member_name(name, spec.region),
             label=settings.label,
             compat=cluster.compat,
-            meta=metadata_of(cluster, name),
+            meta=metadata_of(cluster, name, settings.zone),
+            policy=settings.policy or UNSET,
         )
         tags = in_go_order(tags | self._scenario_tags(settings), node_id)
         config = SerfConfig(swim=swim, tags=tags, updates=update_rules(cluster))
@@ -184,11 +186,13 @@ class NodeCores:
             overrides=settings.gossip,
             is_client=spec.is_client,
             further_tags=self._scenario_tags(settings),
+            policy=settings.policy,
         )
 
     def _scenario_tags(self, settings: NodeSettings) -> dict[str, str]:
         """Return the tags that the scenario gives a node."""
-        return self._cluster.tags | self._cluster.group_named(settings.group).tags
+        zone = {ZONE_TAG: settings.zone} if settings.zone else {}
+        return zone | self._cluster.tags | self._cluster.group_named(settings.group).tags
 
     def _keyring(self, name: str) -> Keyring | None:
         """Return the keyring of a booting node. At its first boot with a key, it stores one."""

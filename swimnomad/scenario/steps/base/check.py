@@ -6,6 +6,7 @@ from typing import ClassVar, Literal, Self
 
 import msgspec
 
+from swimnomad.base.user_code import Reference
 from swimnomad.base.values import Value
 from swimnomad.protocol.serf.bounds import ConvergenceBound
 from swimnomad.scenario.facts.events import Unobserved
@@ -79,6 +80,11 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether its answer depends on how much else the nodes have to send."""
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
+
+    @property
+    def code(self) -> Reference | None:
+        """The user's function that implements the check; None for a built-in one."""
+        return None
 
     @property
     def expects_health(self) -> bool:
@@ -207,7 +213,8 @@ class Expectation(Value, frozen=True):
 
     It must pass `at` a time, at some moment `within` a time after the step `of` (default: the last
     step), `always` from that step on (default: from the start), or otherwise at the end of the run.
-    `within` may be the computed convergence bound.
+    `within` may be the computed convergence bound. With `always`, a state may be wrong for up to
+    `tolerate` seconds at a time.
     """
 
     args: CheckKind
@@ -215,6 +222,7 @@ class Expectation(Value, frozen=True):
     within: float | Literal["bound"] | None = None
     of: str = ""
     always: bool = False
+    tolerate: float | None = None
 
     def __post_init__(self) -> None:
         if isinstance(self.within, float | int) and (args := self.args.with_own_limit(self.within)):

@@ -1,7 +1,8 @@
 """A whole scenario: its cluster, its steps and its expectations."""
 
+from swimnomad.base.user_code import Module, Reference
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster, Setup
-from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.check import Condition, Expectation
 from swimnomad.scenario.steps.base.step import TimedStep, all_steps
 
 
@@ -27,12 +28,34 @@ class Scenario(Setup, frozen=True):
     """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
     has_outside: bool = False
     """Whether real programs can join its simulated nodes. Scenario files cannot set this."""
+    figures: tuple[Reference, ...] = ()
+    """The user's figures that its results have."""
 
     @property
     def features(self) -> set[str]:
         """The features that the cluster and the steps use."""
         of_steps = (step.args.feature for step in all_steps(self.steps))
-        return {*self.cluster.features, *filter(None, of_steps), *["drills"] * self.drill}
+        of_keys = {"drills": self.drill, "extensions": self.figures}
+        return {*self.cluster.features, *filter(None, of_steps), *filter(of_keys.get, of_keys)}
+
+    @property
+    def modules(self) -> list[Module]:
+        """The modules with the user's policies, steps, checks and figures that the run needs."""
+        steps = list(all_steps(self.steps))
+        waits = (wait for step in steps for wait in (step.after, step.args.inner_wait))
+        references = (
+            *(policy.code for policy in self.cluster.policies),
+            *(step.args.code for step in steps),
+            *(wait.args.code for wait in waits if isinstance(wait, Condition)),
+            *(check.args.code for check in self.expect),
+            *self.figures,
+        )
+        return list(dict.fromkeys(one.module for one in references if one))
+
+    @property
+    def command_lines(self) -> list[str]:
+        """The commands that its steps run."""
+        return [line for step in all_steps(self.steps) if (line := step.args.command_line)]
 
     @property
     def lists_unfinished_steps(self) -> bool:

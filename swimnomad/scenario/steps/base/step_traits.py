@@ -7,9 +7,11 @@ arguments that no other step has. An argument holds targets if it has the type `
 import math
 import sys
 from collections.abc import Iterator, Mapping
-from typing import ClassVar, Literal, NamedTuple
+from pathlib import Path
+from typing import ClassVar, Literal, NamedTuple, Self
 
 from swimnomad.base.latency import Latency
+from swimnomad.base.user_code import Reference
 from swimnomad.base.values import Value
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
@@ -115,6 +117,24 @@ class StepTraits(Value, frozen=True, rename=_key):
     def feature(self) -> str:
         """The feature that a scenario uses by having this step; empty if there is none."""
         return feature_of(type(self))
+
+    @property
+    def code(self) -> Reference | None:
+        """The user's function that implements the step; None for a built-in one."""
+        return None
+
+    @property
+    def command_line(self) -> str:
+        """The command that the step runs with the user's permissions, and where; else empty."""
+        return ""
+
+    def without_secrets(self) -> Self:
+        """Return the step with the secrets in its command masked."""
+        return self
+
+    def in_directory(self, directory: Path) -> Self:
+        """Return the step with its paths resolved against the directory of its file."""
+        return self
 
     @property
     def fault_kind(self) -> FaultKind:

@@ -6,6 +6,7 @@ from itertools import chain
 from typing import Self
 
 from swimnomad.base.names import OUTSIDE
+from swimnomad.base.user_code import Reference
 from swimnomad.products.program import Program
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.initial_conditions import AttachedCluster
@@ -39,6 +40,8 @@ class Survey:
         """The steps so far by ID."""
         self.programs: list[Program] = []
         """The programs that nodes run, without the unknown ones."""
+        self.figures: Sequence[Reference] = ()
+        """The user's figures."""
         self.updates = 0
         """The number of updates that the steps so far send, including repetitions."""
         self.stopped: set[str] = set()

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element
 
 from swimnomad.tools.batch.check_measures import measures_of_check
-from swimnomad.tools.batch.measures import MEASURES, TRAFFIC
+from swimnomad.tools.batch.measures import TRAFFIC
 from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.sweep.charts import Picture, curves
 from swimnomad.tools.sweep.limit.results import Limit, LimitTable
@@ -69,12 +69,13 @@ def _section(
     }
     along = Setting(key, tuple(tally.value for tally in limit.tried))
     deciding = measures_of_check(limit.check.name) if limit.check else ()
-    names = [name for name in deciding if name in combinations[0].measures]
+    first = combinations[0]
+    names = [name for name in (*deciding, *first.figure_definitions) if name in first.measures]
     charts = [
         tag(
             "section",
-            tag("h3", MEASURES[name].title),
-            tag("p", MEASURES[name].about, class_="quiet"),
+            tag("h3", first.measure(name).title),
+            tag("p", first.measure(name).about, class_="quiet"),
             tag("div", curves(Picture(name, [along], headings, by_value, {})), class_="wide"),
         )
         for name in names or [TRAFFIC]
@@ -89,5 +90,5 @@ def _section(
         ]
         for tally in limit.tried
     ]
-    titles = [headings[key], "passed", "unknown", *(MEASURES[name].title for name in names)]
+    titles = [headings[key], "passed", "unknown", *(first.measure(name).title for name in names)]
     yield table(titles, rows)

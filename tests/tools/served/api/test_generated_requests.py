@@ -11,11 +11,11 @@ import pytest
 
 from swimnomad import Simulation
 from swimnomad.errors import SwimnomadError
+from swimnomad.features.api.sim.api import SimApi
+from swimnomad.features.api.sim.rpc import monitor_pieces
 from swimnomad.live.rpc.methods import decode_arguments
 from swimnomad.nomad.api.events import Streamed
 from swimnomad.nomad.api.operations import OPERATIONS
-from swimnomad.tools.served.api.api import SimApi
-from swimnomad.tools.served.api.rpc import monitor_pieces
 from tests.tools.served.api.test_like_live import BODIES, NAMES, ROUTES, STREAMS
 
 PARAMETERS = (

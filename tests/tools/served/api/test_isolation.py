@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 import trio
 
+from swimnomad.features.api.sim import request_queue
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.tools.served.api import request_queue
 from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.crashes import Crashes
 from swimnomad.tools.served.description import bare_scenario, with_short_names

@@ -7,9 +7,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from swimnomad import Simulation
+from swimnomad.features.api.sim.metering import LINGER
 from swimnomad.nomad.meter import Meter
 from swimnomad.testing import running_cluster
-from swimnomad.tools.served.api.metering import LINGER
 from tests.metrics_page import PAGE, page_rows
 from tests.tools.served.api.test_script_requests import node_id, nomad, roles
 

@@ -8,6 +8,12 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Address
 from swimnomad.base.values import Value
+from swimnomad.features.api.sim import facades
+from swimnomad.features.api.sim.machine import RESOURCES
+from swimnomad.features.api.sim.metering import Metering
+from swimnomad.features.api.sim.rpc import ClientLink, ClientLinks, SimRemote
+from swimnomad.features.api.sim.services import ApiFaults, SimServices
+from swimnomad.features.api.sim.tasks import SimTasks, Task
 from swimnomad.features.clients.on_sim import ClientBackend
 from swimnomad.features.clients.sim_client import SimClient
 from swimnomad.features.servers.sim.cluster import server_on
@@ -41,12 +47,6 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.cores import nomad_core_of
 from swimnomad.sim.host import Host
-from swimnomad.tools.served.api import facades
-from swimnomad.tools.served.api.machine import RESOURCES
-from swimnomad.tools.served.api.metering import Metering
-from swimnomad.tools.served.api.rpc import ClientLink, ClientLinks, SimRemote
-from swimnomad.tools.served.api.services import ApiFaults, SimServices
-from swimnomad.tools.served.api.tasks import SimTasks, Task
 
 
 class Agents(Protocol):

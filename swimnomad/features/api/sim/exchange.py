@@ -7,9 +7,9 @@ from functools import cache
 from starlette.types import ASGIApp, Message, Scope
 
 from swimnomad.base.durations import Duration
+from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.http.app import AGENT, create_app, location_of
 from swimnomad.live.logs.log import Level
-from swimnomad.tools.served.api.agent import SimAgent
 
 
 @cache

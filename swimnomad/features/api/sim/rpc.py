@@ -12,6 +12,7 @@ from typing import Protocol, cast
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.features.api.sim.tasks import SimTasks
 from swimnomad.features.servers.sim.sessions import Sessions
 from swimnomad.features.servers.sim.transport import RPC_PORT, AgentCall, Failed, Report
 from swimnomad.features.servers.sim.waits import Wait
@@ -24,7 +25,6 @@ from swimnomad.nomad.interfaces.node_links import NodeLink, NodeLinks
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.sim.world import World
-from swimnomad.tools.served.api.tasks import SimTasks
 
 logger = logging.getLogger(__name__)
 

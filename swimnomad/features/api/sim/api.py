@@ -7,6 +7,8 @@ from functools import partial
 from starlette.types import Scope
 
 from swimnomad.base.names import Address
+from swimnomad.features.api.sim.agent import SimAgent
+from swimnomad.features.api.sim.exchange import Exchange
 from swimnomad.features.servers.sim.cluster import RaftCluster
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import Ports
@@ -16,8 +18,6 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.host import Host
-from swimnomad.tools.served.api.agent import SimAgent
-from swimnomad.tools.served.api.exchange import Exchange
 
 HTTP_PORT = Ports().http
 

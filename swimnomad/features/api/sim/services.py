@@ -12,6 +12,8 @@ from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE_HOST, Operation
 from swimnomad.errors import UsageError
+from swimnomad.features.api.sim.machine import idle_reading
+from swimnomad.features.api.sim.tasks import SimTasks
 from swimnomad.features.servers.sim.waits import Wait
 from swimnomad.live.logs.log import LogSubscription, level_of
 from swimnomad.live.runtime.hub import EventHub
@@ -26,8 +28,6 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
-from swimnomad.tools.served.api.machine import idle_reading
-from swimnomad.tools.served.api.tasks import SimTasks
 
 
 def _refuse(missing: str) -> NoReturn:

@@ -8,11 +8,11 @@ from pathlib import Path
 import trio
 
 from swimnomad.errors import error_text
+from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.cluster.control import node_log_path
 from swimnomad.live.logs.log import Level, LogLine, encoded
 from swimnomad.protocol.serf.events import MemberJoined
 from swimnomad.tools.pacing import SLICE, time_budget
-from swimnomad.tools.served.api.agent import SimAgent
 
 logger = logging.getLogger(__name__)
 

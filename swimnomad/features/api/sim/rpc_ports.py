@@ -15,6 +15,9 @@ import outcome
 import trio
 
 from swimnomad.errors import SwimnomadError
+from swimnomad.features.api.sim.agent import SimAgent
+from swimnomad.features.api.sim.api import SimApi
+from swimnomad.features.api.sim.rpc import monitor_pieces
 from swimnomad.features.servers.sim.waits import Wait, Wake
 from swimnomad.live.agent.rpc_ends import limits_of
 from swimnomad.live.logs.log import level_of
@@ -29,9 +32,6 @@ from swimnomad.nomad.api.operations import Read, Request
 from swimnomad.nomad.api.status import SwimnomadIdentity
 from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
-from swimnomad.tools.served.api.agent import SimAgent
-from swimnomad.tools.served.api.api import SimApi
-from swimnomad.tools.served.api.rpc import monitor_pieces
 
 type Call[T] = Callable[[], Awaitable[T]]
 Piece = bytes | None

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from swimnomad.base import hcl
 from swimnomad.base.names import Address
+from swimnomad.features.api.sim.machine import MACHINE
 from swimnomad.nomad.agent import Agent, HealthPart
 from swimnomad.nomad.api.agents import AgentHost, AgentMonitor, AgentProfile
 from swimnomad.nomad.api.events import Streamed
@@ -35,7 +36,6 @@ from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.sim.host import Host
-from swimnomad.tools.served.api.machine import MACHINE
 
 NO_RAFT: Final = "this simulated node only gossips, and the request needs Raft or RPC"
 

@@ -16,6 +16,9 @@ from starlette.types import Receive, Scope, Send
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError, error_text
+from swimnomad.features.api.sim.api import SimApi
+from swimnomad.features.api.sim.exchange import Exchange
+from swimnomad.features.api.sim.request_queue import RequestQueue
 from swimnomad.features.servers.sim.cluster import server_on
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import failure_answer, text_answer
@@ -25,9 +28,6 @@ from swimnomad.live.http.serve import BACKLOG, Connections
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.nomad.config.blocks import Limits
 from swimnomad.nomad.interfaces.failures import RequestFailed
-from swimnomad.tools.served.api.api import SimApi
-from swimnomad.tools.served.api.exchange import Exchange
-from swimnomad.tools.served.api.request_queue import RequestQueue
 
 UNREAD_MAX = 16
 """Chunks of a response that are buffered for a slow client."""

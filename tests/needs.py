@@ -32,6 +32,7 @@ PROGRAMS = {
     "mtr": "the Debian package mtr-tiny",
     "nc": "the Debian package netcat-openbsd",
     "nft": "the Debian package nftables",
+    "node": "Node.js",
     "nomad": "the conda-forge package nomad, version 1.11.3",
     "openssl": "the Debian package openssl",
     "ping": "the Debian package iputils-ping",

@@ -208,3 +208,28 @@ async def test_own_page_works_at_a_service_name(tmp_path):
             flags = f"--host-resolver-rules=MAP s1 {host}", "--no-proxy-server"
             async with open_tab(f"http://s1:{port}/", tmp_path, *flags) as tab:
                 await tab.until(STATUS % ("s1", "alive"))
+
+
+@pytest.mark.needs("node")
+async def test_node_can_read_what_a_page_of_another_site_cannot(tmp_path, caplog):
+    """With a name instead of a loopback address, neither sends a `Sec-Fetch-` header."""
+    caplog.set_level(logging.DEBUG, "swimnomad.http")
+    with trio.fail_after(LIMIT):
+        async with open_agent(server_config("s1")) as agent:
+            host, port = agent.http
+            url = f"http://s1:{port}/v1/agent/members"
+            script = f"""
+                const found = {{address: "{host}", family: 4}};
+                require("dns").lookup = (name, options, done) => done(null, [found]);
+                fetch("{url}").then((response) => console.log(response.status));
+            """
+            done = await trio.run_process(["node", "-e", script], capture_stdout=True)
+            assert done.stdout == b"200\n"
+            flags = f"--host-resolver-rules=MAP * {host}", "--no-proxy-server"
+            async with open_tab(f"http://site.example:{port}/", tmp_path, *flags) as tab:
+                options = "mode: 'no-cors', referrerPolicy: 'no-referrer'"
+                disguise = "headers: {'Accept-Language': '*', 'User-Agent': 'node'}"
+                await tab.evaluate(f"fetch('{url}', {{{options}, {disguise}}}).catch(() => 0)")
+    requests = [getattr(record, "pairs", {}) for record in caplog.records]
+    refused = [one.get("path") for one in requests if one.get("code") == 403]
+    assert refused.count("/v1/agent/members") == 1

@@ -6,11 +6,13 @@ these headers is always accepted.
 
 * `Sec-Fetch-Site` is the browser's own classification, sent over HTTPS and to loopback addresses.
 * Otherwise `Origin` is compared with `Host`. They also match if a site points its own name at the
-  agent's address (DNS rebinding). That is impossible for an IP address or a name without a dot;
-  other names are trusted only over HTTPS, where the agent's certificate has to match.
+  agent's address (DNS rebinding). That is impossible for an IP address, a name without a dot and
+  a private domain. Other names are trusted only over HTTPS, where the certificate has to match.
 * Over plain HTTP, a read has neither header. Such a browser is recognized by `Accept-Language`
   without any `Sec-Fetch-` header, since a page can neither remove the former nor add the latter.
   `Referer` then names the origin. A page that hides it is refused.
+* Node.js sends the same headers, but not a browser's `User-Agent`. A page can replace that header
+  only for its own origin, so such a request is treated as if it came from there.
 
 Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle DNS rebinding.
 """
@@ -24,6 +26,8 @@ from swimnomad.nomad.config.origins import ANY_ORIGIN
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 _SHOWN_MAX = 200
+_PRIVATE_DOMAINS = (".internal", ".local", ".localhost", ".home.arpa")
+"""The domains that are reserved, so that no site can register a name in them."""
 _METHODS = ("GET", "HEAD", "OPTIONS")
 _ALLOWED = {"access-control-allow-origin": "*", "access-control-allow-credentials": "true"}
 _VARY = "Accept-Encoding, Origin"
@@ -50,7 +54,8 @@ def check_origin_of(path: str, headers: Mapping[str, str], allowed: Collection[s
         is_own = is_page or site in ("same-origin", "none")
     else:
         is_typed_url = not origin and "upgrade-insecure-requests" in headers
-        if is_page or is_typed_url:
+        is_program = not origin and not headers.get("user-agent", "").startswith("Mozilla/")
+        if is_page or is_typed_url or is_program:
             origin = f"http://{host}"
         is_own = _is_own(origin, host)
     if is_own or ANY_ORIGIN in allowed or origin in allowed:
@@ -66,7 +71,7 @@ def check_origin_of(path: str, headers: Mapping[str, str], allowed: Collection[s
 def _is_browser(headers: Mapping[str, str]) -> bool:
     if "sec-fetch-site" in headers or "origin" in headers:
         return True
-    # Node's `fetch` sends both of these.
+    # Node's `fetch` sends both of these over HTTPS and to loopback addresses.
     return "accept-language" in headers and "sec-fetch-mode" not in headers
 
 
@@ -80,14 +85,14 @@ def _is_own(origin: str, host: str) -> bool:
 
 
 def _is_rebinding_safe(place: str) -> bool:
-    """Return whether a host is immune to DNS rebinding: an IP address or a dotless name."""
+    """Return whether a host is immune to DNS rebinding, because no other site can own it."""
     host = place.rpartition(":")[0] if place[-1:].isdecimal() and ":" in place else place
     if host.startswith("["):
         return True
     try:
         ipaddress.IPv4Address(host)
     except ValueError:
-        return "." not in host
+        return "." not in host or host.lower().endswith(_PRIVATE_DOMAINS)
     return True
 
 

@@ -75,7 +75,8 @@ async def test_rejection_message_mentions_allowed_origins() -> None:
     )
 
 
-BROWSER = {"accept-language": "en"}
+BROWSER = {"accept-language": "en", "user-agent": "Mozilla/5.0"}
+NODE = {"accept-language": "*", "user-agent": "node"}
 NAVIGATION = BROWSER | {"upgrade-insecure-requests": "1"}
 
 
@@ -95,6 +96,12 @@ async def test_page_behind_a_domain_name_reads_no_path_unless_it_is_allowed() ->
     [
         ({"host": "s1.example"}, 200),  # curl, Prometheus or Nomad's command
         ({"host": "s1.example", "accept-language": "*", "sec-fetch-mode": "cors"}, 200),  # Node
+        (NODE | {"host": "10.0.0.1:4646"}, 200),
+        (NODE | {"host": "s1:4646"}, 200),
+        (NODE | {"host": "nomad.default.svc.cluster.local:4646"}, 200),
+        (NODE | {"host": "other.example"}, 403),  # A page at that name can send the same.
+        (NODE | {"host": "s1", "referer": "http://other.example/"}, 403),
+        ({"host": "10.0.0.1", "accept-language": "en", "user-agent": "curl/8.0"}, 200),
         (BROWSER | {"host": "10.0.0.1", "referer": "http://10.0.0.1/ui/"}, 200),
         (BROWSER | {"host": "s1:4646", "referer": "http://s1:4646/ui/"}, 200),
         (NAVIGATION | {"host": "10.0.0.1"}, 200),
@@ -120,3 +127,12 @@ async def test_read_needs_a_program_or_the_own_page(headers: dict[str, str], sta
 async def test_another_site_can_link_to_the_page(headers: dict[str, str]) -> None:
     response = await call(served().app, "GET", "/ui/", headers=NAVIGATION | headers)
     assert (response.status, response.headers["referrer-policy"]) == (200, "same-origin")
+
+
+async def test_node_can_use_a_public_name_once_the_origin_in_the_error_is_allowed() -> None:
+    headers, origin = NODE | {"host": "nomad.example:4646"}, "http://nomad.example:4646"
+    refused = await call(served().app, "GET", "/v1/agent/members", headers=headers)
+    assert refused.text.startswith(f"cross-origin request from {origin} is not allowed")
+    assert (
+        await call(served(origin).app, "GET", "/v1/agent/members", headers=headers)
+    ).status == 200

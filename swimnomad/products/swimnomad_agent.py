@@ -60,6 +60,7 @@ SWIMNOMAD = Product(
     name="swimnomad",
     title="swimnomad",
     checks_raft_recipient=True,
+    keeps_raft_stats=True,
     profiles=("lan", "wan", "local", "nomad", "paper"),
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
     agent_defaults=AgentDefaults(rejoin_after_leave=GossipConfig().rejoin_after_leave),

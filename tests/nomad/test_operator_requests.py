@@ -81,7 +81,9 @@ async def test_leadership_is_transferred() -> None:
         ("transfer", "127.0.61.2:4647"),
     ]
     request = OperatorTransferLeadershipToPeer(region="global", id="x")
-    assert await found.refusal(request) == 'id "x" was not found in the Raft configuration'
+    assert await found.refusal(request) == (
+        'RPC Error:: 400,id "x" was not found in the Raft configuration'
+    )
 
 
 async def test_autopilot_configuration_is_set_and_read() -> None:
@@ -118,7 +120,8 @@ async def test_status_reflects_raft_state() -> None:
     found = await region(2)
     assert await found.ask(StatusLeader(), at=2) == "127.0.61.1:4647"
     found.rafts[0].configuration += (STRANGER,)
-    assert await found.ask(StatusPeers(), at=2) == ("127.0.61.1:4647", "127.0.61.2:4647")
+    *voters, non_voter = await found.ask(StatusPeers(), at=2)
+    assert (voters, non_voter) == (["127.0.61.1:4647", "127.0.61.2:4647"], "127.0.61.9:4647")
     assert (await found.ask(StatusRaftStats())).last_contact == "0"
     stats = await found.ask(StatusRaftStats(), at=2)
     assert (stats.last_contact, stats.last_index) == ("20ms", 5)

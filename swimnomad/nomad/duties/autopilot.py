@@ -75,10 +75,14 @@ def clean_up(
 
 
 class _Seen(Value, frozen=True):
-    """A server's latest health status and the monotonic time of its last change."""
+    """A server's latest health status.
+
+    Attributes:
+        fit_since: The monotonic time since which it has qualified for a promotion, if it does.
+    """
 
     health: ServerHealth
-    since: float
+    fit_since: float | None
     stats: RaftStats | None
 
 
@@ -111,11 +115,13 @@ class HealthTable:
             if stats is None and known is not None and view.keeps_stats:
                 stats = known.stats
             health = _health(server, peer, view, config, stats)
-            since, wall_since = now, wall_time
-            if known is not None and known.health.healthy == health.healthy:
-                since, wall_since = known.since, known.health.stable_since
-            health = msgspec.structs.replace(health, stable_since=wall_since)
-            seen[name] = _Seen(health, since, stats)
+            is_stable = known is not None and known.health.healthy == health.healthy
+            since = known.health.stable_since if known and is_stable else wall_time
+            fit_since = now if known is None or known.fit_since is None else known.fit_since
+            # Nomad also promotes a server on the evidence of its last response.
+            is_fit = health.healthy and (view.is_upstream or answers.get(name) is not None)
+            health = msgspec.structs.replace(health, stable_since=since)
+            seen[name] = _Seen(health, fit_since if is_fit else None, stats)
         self._seen = seen
 
     def region(self) -> RegionHealth:
@@ -136,9 +142,9 @@ class HealthTable:
         found = []
         for name, server in view.servers.items():
             seen = self._seen.get(name)
-            if server.is_nonvoter or seen is None or not seen.health.healthy:
+            if server.is_nonvoter or seen is None or seen.fit_since is None:
                 continue
-            if now - seen.since < config.server_stabilization_time:
+            if now - seen.fit_since < config.server_stabilization_time:
                 continue
             found += [
                 RaftPeer(peer.id, peer.address, True)

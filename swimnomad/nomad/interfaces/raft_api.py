@@ -154,11 +154,6 @@ def failure_of(event: OperationFailed) -> OperationError:
     return NotWritten(event.text, may_have_happened=event.may_have_happened)
 
 
-def voters_of(configuration: Iterable[RaftPeer]) -> tuple[Address, ...]:
-    """Return the Raft addresses of the voters among these peers."""
-    return tuple(peer.address for peer in configuration if peer.is_voter)
-
-
 def raft_stats_of(status: RaftStatus) -> RaftStats:
     """Return the `Status.RaftStats` reply for this status."""
     return RaftStats(contact_text(status), status.last_log_index, status.last_log_term)
@@ -169,3 +164,8 @@ def contact_text(status: RaftStatus) -> str:
     if status.role == "Leader":
         return "0"
     return "never" if status.last_contact is None else duration_text(status.last_contact)
+
+
+def addresses_of(configuration: Iterable[RaftPeer]) -> tuple[str, ...]:
+    """Return the reply to `Status.Peers`, which lists voters and non-voters alike."""
+    return tuple(str(peer.address) for peer in configuration)

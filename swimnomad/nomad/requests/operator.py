@@ -9,7 +9,7 @@ from functools import partial
 from swimnomad.nomad.api import operators as api
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.config.tags import Server, parse_server
-from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
 from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
@@ -117,10 +117,13 @@ class OperatorRequests:
 
     async def _transfer(self, request: api.OperatorTransferLeadershipToPeer) -> Done:
         target: str | None = None
-        if request.id:
-            target = self._id_of("id", request.id)
-        elif request.address:
-            target = self._id_of("address", request.address)
+        try:
+            if request.id:
+                target = self._id_of("id", request.id)
+            elif request.address:
+                target = self._id_of("address", request.address)
+        except RequestFailed as error:  # For a removal, Nomad returns the same text with 500.
+            raise coded(400, str(error)) from None
         await self._consensus.transfer_leadership(target, self._services.now() + WRITE_TIME)
         return Done()
 

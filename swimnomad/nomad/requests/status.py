@@ -12,7 +12,7 @@ from swimnomad.nomad.api.operations import Done, Read
 from swimnomad.nomad.config.tags import NOMAD_VERSION, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
-from swimnomad.nomad.interfaces.raft_api import raft_stats_of, voters_of
+from swimnomad.nomad.interfaces.raft_api import addresses_of, raft_stats_of
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 lazy from swimnomad.nomad.config.agent import AgentConfig
@@ -72,9 +72,9 @@ class StatusRequests:
         )
 
     async def peers(self, request: api.StatusPeers) -> tuple[str, ...]:
-        """Return the Raft addresses of the voters."""
+        """Return the addresses in the Raft configuration, including those of non-voters."""
         return await self._forwarding.to_leader(
-            self._with_region(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
+            self._with_region(request), lambda: addresses_of(self._raft.configuration)
         )
 
     def _with_region[Asked: Read[Any]](self, request: Asked) -> Asked:

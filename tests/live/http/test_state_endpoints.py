@@ -347,6 +347,7 @@ OPERATOR_ERRORS = [
         400,
         "Must specify either ?id with the server's ID or ?address with IP:port of target peer",
     ),
+    ("PUT", "raft/transfer-leadership?id=x", 400, 'id "x" was not found in the Raft configuration'),
     ("PUT", "autopilot/health", 404, "Invalid method"),
     (
         "GET",

@@ -75,7 +75,7 @@ def addition(number: int) -> list[tuple[str, RaftPeer]]:
 class FakeView:
     """A `ServerView` filled by the test; members may belong to any region."""
 
-    is_upstream, updates_addresses, keeps_stats = False, True, False
+    is_upstream, updates_addresses, keeps_stats = False, True, True
     removes_dead_singly = True
     members: dict[str, Member] = field(default_factory=dict)
     peers: tuple[RaftPeer, ...] = ()

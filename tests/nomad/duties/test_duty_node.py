@@ -493,6 +493,16 @@ def test_unhealthy_period_resets_stabilization_timer() -> None:
     assert changes(stay_healthy(found, 21.0))
 
 
+def test_silent_server_counts_as_healthy_but_is_not_promoted() -> None:
+    found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
+    (ask,) = only(AskStats, found.effects)
+    answer_stats(found, ask)
+    found.announce(MemberJoined(member(4, raft_vsn="3")))
+    stay_healthy(found, 8.0)
+    assert not changes(stay_healthy(found, 30.0, s4=None))
+    assert found.node.health().healthy
+
+
 def test_at_most_one_stats_request_in_flight_per_server() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     assert not only(AskStats, found.pass_time(10 * HEALTH_INTERVAL))

@@ -33,8 +33,8 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.raft_api import (
     LeadershipReady,
     address_of,
+    addresses_of,
     raft_stats_of,
-    voters_of,
 )
 from swimnomad.nomad.requests.status import identity_of
 from swimnomad.nomad.server_core.consensus import ConsensusCore
@@ -384,7 +384,7 @@ class SimServer(ConsensusView):
             note_end = self.on_call and self.on_call(request)
             self._clients.serve(request, partial(self._answer_client, visitor, note_end))
         elif isinstance(request, StatusPeers):
-            self.port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
+            self.port.answer(visitor, addresses_of(self.configuration))
         elif isinstance(request, SwimnomadIdentity):
             process = self._process_name, self._started
             identity = identity_of(self._core, self, self._view.cluster_id, process)

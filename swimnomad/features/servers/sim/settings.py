@@ -36,7 +36,7 @@ class RaftSettings(Value, frozen=True):
     graceful_timeout: float = GRACEFUL_TIMEOUT
     migrates_ids: bool = False
     removes_unknown: bool = False
-    keeps_stats: bool = False
+    keeps_stats: bool = True
     removes_dead_singly: bool = True
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:

@@ -6,6 +6,9 @@
 #   docker compose up -d --wait --scale server=10 --scale client=20      more servers and clients
 #
 # .env sets the default profile. Pass the same --profile to every command, including `down`.
+#
+# A killed server stays `failed` until `force-leave`. Real Nomad removes it within seconds; for that
+# behaviour, and Nomad's timings, set SWIMNOMAD_DEFAULTS=nomad before the first start.
 
 x-base: &base
   image: ${SWIMNOMAD_IMAGE:-swimnomad}
@@ -23,6 +26,7 @@ x-agent: &agent
   pull_policy: never # s1, which is in every profile, builds or pulls the image.
 
 x-settings: &settings ./containers/compose.hcl:/etc/swimnomad/compose.hcl:ro
+x-defaults: &defaults ./containers/defaults/${SWIMNOMAD_DEFAULTS:-compose}.hcl:/etc/swimnomad/defaults.hcl:ro
 x-acls: &acls ./containers/open-acls.hcl:/etc/swimnomad/open-acls.hcl:ro
 
 # Raft protocol 3 identifies servers by ID, so they keep their data and votes at new addresses.
@@ -53,29 +57,29 @@ services:
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --bootstrap-expect 3
     hostname: s1
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}51:4646"]
-    volumes: ["s1:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["s1:/var/lib/swimnomad", *settings, *defaults, *acls]
   s2:
     <<: *server
     hostname: s2
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}52:4646"]
-    volumes: ["s2:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["s2:/var/lib/swimnomad", *settings, *defaults, *acls]
   s3:
     <<: *server
     hostname: s3
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}53:4646"]
-    volumes: ["s3:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["s3:/var/lib/swimnomad", *settings, *defaults, *acls]
   s4:
     <<: *server
     profiles: [five]
     hostname: s4
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}54:4646"]
-    volumes: ["s4:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["s4:/var/lib/swimnomad", *settings, *defaults, *acls]
   s5:
     <<: *server
     profiles: [five]
     hostname: s5
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}55:4646"]
-    volumes: ["s5:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["s5:/var/lib/swimnomad", *settings, *defaults, *acls]
   c1:
     <<: *client
     hostname: c1
@@ -94,17 +98,17 @@ services:
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --region europe --bootstrap-expect 3
     hostname: e1
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}71:4646"]
-    volumes: ["e1:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["e1:/var/lib/swimnomad", *settings, *defaults, *acls]
   e2:
     <<: *european
     hostname: e2
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}72:4646"]
-    volumes: ["e2:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["e2:/var/lib/swimnomad", *settings, *defaults, *acls]
   e3:
     <<: *european
     hostname: e3
     ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}73:4646"]
-    volumes: ["e3:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["e3:/var/lib/swimnomad", *settings, *defaults, *acls]
 
   # Replicas for --scale: server-1, server-2, … and client-1, client-2, …. Each has a directory in
   # its service's volume, and a port that the engine picks. With `deploy.replicas: 0` in place of
@@ -119,7 +123,7 @@ services:
     scale: ${SWIMNOMAD_EXTRA_SERVERS:-0}
     environment: {REPLICA_OF: server}
     ports: ["127.0.0.1::4646"]
-    volumes: ["servers:/var/lib/swimnomad", *settings, *acls]
+    volumes: ["servers:/var/lib/swimnomad", *settings, *defaults, *acls]
   client:
     <<: *client
     scale: ${SWIMNOMAD_EXTRA_CLIENTS:-0}

@@ -21,6 +21,7 @@ cluster:
   nodes: [s1, s2, s3]
   profile: nomad
   raft: true
+  cleanup: false
   start: converged
 steps:
   - after: leader

@@ -38,3 +38,12 @@ class HeartbeatSettings(Value, frozen=True, kw_only=True):
         """Return the seconds in which a new leader learns which of this many nodes are down."""
         usual = self.silence_max(nodes)
         return max(usual, self.failover_ttl) + usual
+
+
+def removes_dead_servers(profile: str) -> bool:
+    """Return whether a cluster for tests has Autopilot's cleanup, unless its user decides.
+
+    A cluster with Nomad's timings behaves as Nomad does. Any other keeps a killed server listed as
+    failed, because the cleanup would hide that status within seconds.
+    """
+    return profile == "nomad"

@@ -24,6 +24,7 @@ from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
 from swimnomad.nomad.state.limits import policy_problem
+from swimnomad.nomad.timings import removes_dead_servers
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.testing.base import ClusterBase, is_ready
 lazy from swimnomad.scenario.spec.capabilities import capabilities
@@ -224,7 +225,7 @@ async def local_cluster(
 
     Args:
         count: Number of servers, 1 to 250.
-        profile: The gossip timing profile.
+        profile: The gossip timing profile. With `nomad`, the leader also removes dead servers.
         scale: Multiplier for every duration in the profile; 0.2 detects failures within 1 s.
         elects: Whether the servers elect a leader, which takes just over a second.
         config: A function that adjusts each agent's configuration before it starts.
@@ -283,9 +284,8 @@ async def local_cluster(
                 ),
                 acl=AclConfig(enabled=acl is not None),
                 gossip=GossipConfig(profile=profile, scale=scale, allow_faults=True),
-                # Otherwise autopilot would remove servers within seconds of a test killing them.
                 foreign={
-                    "autopilot.cleanup_dead_servers": False,
+                    "autopilot.cleanup_dead_servers": removes_dead_servers(profile),
                     **(_QUICK_HEARTBEATS if clients else {}),
                 },
             )

@@ -122,3 +122,14 @@ def test_diagnose_names_the_containers_that_have_swapped_addresses(tmp_path):
         for step in repair["steps"]:
             project.shell(f"docker compose {step['action']} {step['node']}")
         project.up()
+
+
+def test_defaults_of_nomad_remove_a_killed_server(tmp_path):
+    def status():
+        members = json.loads(project.shell("curl -fsS http://127.0.0.1:4651/v1/agent/members"))
+        return {one["Name"]: one["Status"] for one in members["Members"]}["s3.global"]
+
+    with shipped_cluster(tmp_path, "three") as project:
+        project.shell("SWIMNOMAD_DEFAULTS=nomad docker compose up -d --wait")
+        project.shell("docker compose kill s3")
+        wait_for("s3 is listed as left", lambda: status() == "left", 180)

@@ -1,5 +1,6 @@
 """Static checks of the Compose files; tests/containers runs them."""
 
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -52,3 +53,16 @@ def test_debugging_and_faults_are_open_only_behind_loopback_ports() -> None:
     assert "compose.hcl" not in (ROOT / "Dockerfile").read_text()
     for service in services_of("docker-compose.yml"):
         assert all(port.startswith("127.0.0.1:") for port in service.get("ports", ()))
+
+
+@pytest.mark.parametrize(("defaults", "profile"), [("compose", "lan"), ("nomad", "nomad")])
+def test_single_variable_gives_all_servers_the_defaults_of_nomad(defaults, profile, tmp_path):
+    servers = [one for one in services_of("docker-compose.yml") if " --server " in one["command"]]
+    (mounts,) = {tuple(server["volumes"][1:]) for server in servers}
+    shutil.copy(ROOT / "containers" / "agent.hcl", tmp_path)
+    for mount in mounts:
+        source, target, _ = mount.replace("${SWIMNOMAD_DEFAULTS:-compose}", defaults).split(":")
+        shutil.copy(ROOT / source, tmp_path / Path(target).name)
+    config = load_config([str(tmp_path)], {"server.enabled": True}).config
+    assert config.gossip.profile == profile
+    assert config.foreign["autopilot.cleanup_dead_servers"] is (defaults == "nomad")

@@ -16,6 +16,7 @@ from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
 from swimnomad.live.cluster.state import AgentRecord, Role, read_json
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.nomad.timings import removes_dead_servers
 from swimnomad.protocol.raft.config import SERVERS_MAX
 
 NODES_MAX = 250
@@ -91,8 +92,8 @@ def write_spec(directory: Path, spec: ClusterSpec) -> None:
 
     Only the owner can read them, since they have the gossip key.
     """
-    # By default, the leader must not remove a deliberately killed server within seconds.
-    servers = {"autopilot": {"cleanup_dead_servers": False}, **spec.settings}
+    autopilot = {"cleanup_dead_servers": removes_dead_servers(spec.profile)}
+    servers = {"autopilot": autopilot, **spec.settings}
     servers["acl"] = {"enabled": True, "enforced": False} if spec.open_acls and spec.elects else {}
     clients = {"telemetry": {"publish_node_metrics": True}}
     for name, value in ((_SPEC_FILE, spec), (_SERVER_FILE, servers), (_CLIENT_FILE, clients)):

@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import FieldInfo
 
 from swimnomad.base.values import Value
+from swimnomad.nomad.timings import removes_dead_servers
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
@@ -290,8 +291,11 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """The effective value of every setting in `AGENT_TYPES`."""
         protocol = self.raft_protocol and int(self.raft_protocol)
         keys = {"raft_protocol": protocol, "cleanup_dead_servers": self.cleanup}
+        defaults = self.definition.agent_values(self.version)
+        if removes_dead_servers(self.profile):
+            defaults["cleanup_dead_servers"] = True
         return {
-            **self.definition.agent_values(self.version),
+            **defaults,
             **{name: value for name, value in keys.items() if value is not None},
             "encrypt": self.encrypt,
             **{name: value for name, value in self.overrides.items() if name in AGENT_TYPES},

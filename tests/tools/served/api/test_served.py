@@ -36,7 +36,7 @@ def test_python_nomad_sees_failures_at_nomads_timings(nomad_cluster):
     cluster.kill("c1")
     cluster.kill(follower)
     cluster.wait_until(lambda: nodes() == {"c1": "down", "c2": "ready"})
-    cluster.wait_until(lambda: "failed" in str(api.agent.get_members()))
+    cluster.wait_until(lambda: "left" in str(api.agent.get_members()))
     assert cluster.in_loop.now - start > 30
     cluster.restart("c1")
     cluster.restart(follower)

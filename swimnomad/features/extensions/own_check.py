@@ -55,7 +55,8 @@ class OwnCheck(OwnFunction, CheckKind):
             return Judgement(True, 0)
         answer = guarded(self.DEFINITION, partial(self.FUNCTION, self._members, **arguments))
         holds, self._measured = self._read(answer)
-        return Judgement(holds, len(facts.nodes.lives))
+        # Without a running node there is no list to examine, so a pass proves nothing.
+        return Judgement(holds, len(facts.nodes.running if holds else facts.nodes.lives))
 
     def _read(self, answer: object) -> tuple[bool, str]:
         match answer:

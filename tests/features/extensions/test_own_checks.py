@@ -46,6 +46,14 @@ def test_check_works_at_a_time_at_the_end_and_always(files):
     assert always.measured.startswith("the check returned False (first wrong at ")
 
 
+@pytest.mark.parametrize(("answer", "outcome"), [(True, "unknown"), (False, "failed")])
+def test_check_does_not_pass_while_no_node_is_running(files, answer, outcome):
+    module = f"@check\ndef x(members): return {answer}"
+    scenario = "cluster: {nodes: 3, start: converged}\nsteps: [{at: 5s, kill: '*'}]\nexpect: [x]"
+    (result,) = run_file(files(module, scenario), allow_commands=True).checks
+    assert result.outcome == outcome
+
+
 def test_check_can_follow_the_node_of_a_step_and_be_a_condition(files):
     scenario = """
         cluster: {nodes: 4, start: converged}

@@ -332,11 +332,15 @@ async def _write_problem(run: StepContext) -> str:
 
 async def _repair_gossip(run: StepContext) -> None:
     facts = run.facts
-    for name in facts.nodes.running:
+    lives = facts.nodes.lives
+    # A step that is still in progress, such as `churn`, may stop a node during any `await`.
+    for name in (one for one in facts.nodes.running if lives[one] == "running"):
         with suppress(OperationError):
             if facts.lists.converged_since is None and (first := run.seeds(name)[0]) != name:
                 await run.backend.join([name], [first])
-            for gone in facts.nodes.successors:
+            for gone in list(facts.nodes.successors):
+                if lives[name] != "running":
+                    break
                 is_failed = facts.lists.views[name].get(gone) == "failed"
                 if is_failed and not force_leave_refusal(run, name, gone):
                     await ability(run.backend, ForcedLeaves).force_leave(name, gone, prune=False)

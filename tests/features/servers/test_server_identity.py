@@ -221,3 +221,9 @@ def test_address_of_a_running_node_cannot_be_taken():
 def test_real_agents_refuse_what_only_the_simulator_can_do(step):
     with pytest.raises(ConfigError, match=r"only on sim|not supported on live"):
         load_text(f"{{cluster: {{{THREE}}}, steps: [{{{step}}}]}}", "live")
+
+
+@pytest.mark.parametrize("seed", [1, 3, 4])
+def test_recovery_skips_a_node_that_churn_stops_during_the_repair_of_gossip(seed):
+    steps = "churn: {every: 20s, for: 40s}", "restart: {target: node-3, address: new}", "recover: "
+    assert simulate("nodes: 5, raft: true, start: ready", *steps, seed=seed) == ({}, 5)

@@ -68,7 +68,7 @@ def test_archive_metadata_matches_raft_format() -> None:
             ]
         },
         "ConfigurationIndex": 0,
-        "Size": len(SAVED.data),
+        "Size": len(files["state.bin"]),
     }
     # Nomad rejects data after the two trailing empty blocks.
     blocks = sum(1 + -(-len(data) // 512) for data in files.values())
@@ -77,6 +77,12 @@ def test_archive_metadata_matches_raft_format() -> None:
     assert (backup.state, backup.description.index) == (SAVED.data, 7)
     assert unpack(made_of(files)).state == SAVED.data  # as other tools pack it
     assert digest_of(b"") == "sha-256=47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="
+
+
+def test_archive_of_format_1_has_the_bare_state() -> None:
+    meta = json.loads(files_of(PACKED)["meta.json"]) | {"Size": len(SAVED.data)}
+    packed = made_of({"meta.json": json.dumps(meta).encode(), "state.bin": SAVED.data})
+    assert unpack(packed).state == SAVED.data
 
 
 def test_truncated_or_corrupt_archive_is_rejected() -> None:

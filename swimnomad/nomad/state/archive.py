@@ -1,7 +1,9 @@
 """Snapshot archives in the format of `nomad operator snapshot`: a gzipped tar file.
 
 - `meta.json`: the index, term and servers, in the format of hashicorp/raft.
-- `state.bin`: the replicated state as written by `state.snapshot`, which has its own version.
+- `state.bin`: the replicated state as written by `state.snapshot`, which has its own version. In
+  format 2, it is the only record in Nomad's framing, so that `nomad operator snapshot inspect` can
+  read the file. Format 1 had the bare state.
 - `SHA256SUMS`: the SHA-256 checksums of those two files.
 
 An archive is verified completely before its state is returned. An oversized archive is rejected as
@@ -35,7 +37,15 @@ META_BYTES_MAX: Final = 1024 * 1024
 """Maximum size of `meta.json` and of `SHA256SUMS`."""
 
 META, STATE, SUMS = "meta.json", "state.bin", "SHA256SUMS"
-_MOST: Final = {META: META_BYTES_MAX, STATE: SNAPSHOT_BYTES_MAX, SUMS: META_BYTES_MAX}
+_FRAME: Final = b"\x80\x7f\xc6"
+"""An empty header, a record type that Nomad does not use, and MessagePack's marker of bytes."""
+_FRAME_BYTES: Final = len(_FRAME) + 4
+"""The size of that, and of the state's length."""
+_MOST: Final = {
+    META: META_BYTES_MAX,
+    STATE: _FRAME_BYTES + SNAPSHOT_BYTES_MAX,
+    SUMS: META_BYTES_MAX,
+}
 _SLACK: Final = 1024 * 1024
 """Allowance in bytes for tar headers and padding. Real archives need only a few blocks."""
 _SUM_LINE: Final = re.compile(r"([0-9a-fA-F]{64})\s+\*?(\S+)")
@@ -58,7 +68,7 @@ class _Servers(Value, frozen=True, rename="pascal"):
 
 
 class Description(Value, frozen=True, rename="pascal", kw_only=True):
-    """The contents of `meta.json`. `size` is the size of the state in bytes."""
+    """The contents of `meta.json`. `size` is that of `state.bin` in bytes."""
 
     version: int = _VERSION
     id: str = msgspec.field(default="", name="ID")
@@ -88,14 +98,15 @@ def pack(saved: SavedSnapshot, unix_time: float) -> bytes:
     Raises:
         BadArchive: The archive would be too large to restore.
     """
+    state = b"".join((_FRAME, len(saved.data).to_bytes(4), saved.data))
     description = Description(
         id=f"{saved.term}-{saved.index}-{int(unix_time * 1000)}",
         index=saved.index,
         term=saved.term,
         configuration=_Servers(tuple(map(_server_of, saved.configuration))),
-        size=len(saved.data),
+        size=len(state),
     )
-    files = {META: msgspec.json.encode(description) + b"\n", STATE: saved.data}
+    files = {META: msgspec.json.encode(description) + b"\n", STATE: state}
     sums = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items())
     packed = ChunkWriter()
     with gzip.GzipFile("", "wb", _GZIP_LEVEL, packed, mtime=unix_time) as compressed:
@@ -147,6 +158,8 @@ def unpack(archive: bytes) -> Backup:
     state = files[STATE]
     if description.size != len(state):
         _refuse(f"expected {description.size} bytes in {STATE}, got {len(state)}")
+    if state.startswith(_FRAME):
+        state = state[_FRAME_BYTES:]
     if not state.startswith(MAGIC):
         raise BadArchive(
             "this snapshot was not created by swimnomad: snapshots from real Nomad servers"

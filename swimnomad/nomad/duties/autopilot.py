@@ -119,7 +119,8 @@ class HealthTable:
             since = known.health.stable_since if known and is_stable else wall_time
             fit_since = now if known is None or known.fit_since is None else known.fit_since
             # Nomad also promotes a server on the evidence of its last response.
-            is_fit = health.healthy and (view.is_upstream or answers.get(name) is not None)
+            has_responded = view.is_upstream or answers.get(name) is not None
+            is_fit = health.healthy and has_responded and server.status is Status.ALIVE
             health = msgspec.structs.replace(health, stable_since=since)
             seen[name] = _Seen(health, fit_since if is_fit else None, stats)
         self._seen = seen
@@ -163,8 +164,10 @@ def _health(
 ) -> ServerHealth:
     contact = _contact(stats)
     raft = view.raft
+    # A crashed server that is forced out is `leaving` until gossip would have marked it failed.
+    status = Status.ALIVE if server.status is Status.LEAVING and view.keeps_stats else server.status
     healthy = (
-        server.status is Status.ALIVE
+        status is Status.ALIVE
         and stats is not None
         and contact is not None
         and max(contact - raft.contact_slack, 0.0) <= config.last_contact_threshold
@@ -175,7 +178,7 @@ def _health(
         id=server.id if peer is None else peer.id,
         name=server.name,
         address=str(server.address),
-        serf_status=server.status.text,
+        serf_status=status.text,
         version=server.build,
         leader=server.name == view.own_name,
         last_contact=contact or 0.0,

@@ -56,6 +56,8 @@ from swimnomad.protocol.gossip_keys import fingerprint
 from swimnomad.protocol.serf.events import Status
 
 HEALTH_INTERVAL = 2.0
+FIRST_HEALTH_DELAY = 3.0
+"""Seconds after an election until Nomad 1.11.3 reports any health, if a server does not respond."""
 EXPIRIES_MAX = 64
 """Maximum number of nodes being marked down at once. Others wait for the next tick."""
 
@@ -109,6 +111,8 @@ class DutyNode:
         self._number = 0
         self.servers = RegionServers(expect, view, self._next_number)
         self._health = HealthTable()
+        self._health_delay = 0.0
+        """The seconds for which a new leader still reports no health."""
         self._leads = False
         self._asking_stats: int | None = None
         self._confirming: tuple[int, tuple[str, ...]] | None = None
@@ -136,8 +140,11 @@ class DutyNode:
         return any(_awaits_promotion(server, non_voters) for server in view.servers.values())
 
     def health(self) -> RegionHealth:
-        """Return the health of the region's servers. The result is empty on a follower."""
-        return self._health.region()
+        """Return the health of the region's servers.
+
+        It is empty on a follower, and for `FIRST_HEALTH_DELAY` on a leader that misses a server.
+        """
+        return self._health.region() if self._health_delay <= 0 else RegionHealth()
 
     def handle(self, incoming: duty.DutyInput, now: float) -> list[duty.DutyEffect]:
         """Apply one input at `now` (seconds, monotonic); return the effects in order."""
@@ -178,7 +185,7 @@ class DutyNode:
 
     def _on_lead(self, now: float) -> None:
         self._on_lead_ended()  # In case the end of an earlier term was not reported.
-        self._leads = True
+        self._leads, self._health_delay = True, FIRST_HEALTH_DELAY
         state = self._view.state
         ready = (node.id for node in state.nodes() if node.status != DOWN)
         self._heartbeats.arm(ready, now)
@@ -237,6 +244,7 @@ class DutyNode:
             case duty.DutyTimer.HEALTH:
                 self._ask_stats()
             case duty.DutyTimer.HEARTBEATS:
+                self._health_delay -= TICK_INTERVAL
                 self._look_at_deadlines(now)
             case duty.DutyTimer.GARBAGE:
                 self._forget_nodes()
@@ -292,6 +300,8 @@ class DutyNode:
     def _on_stats(self, report: duty.StatsReported, now: float) -> None:
         if report.number == self._asking_stats:
             self._asking_stats = None
+            if None not in report.answers.values():
+                self._health_delay = 0.0
             self._health.update(self._view, self._config, report.answers, now, report.wall_time)
 
     # --- heartbeats ---------------------------------------------------------------------------

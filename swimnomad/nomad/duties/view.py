@@ -29,7 +29,7 @@ class ServerView:
     """Whether to reconcile as Consul and Nomad do. They resolve a conflict of addresses or a change
     of protocol by removing a voter, and leave a moved server's old address to Autopilot."""
     keeps_stats = True
-    """Whether a server that does not respond keeps the Raft statistics that it last reported."""
+    """Whether a server that is leaving or does not respond keeps the health that it last had."""
     removes_dead_singly = True
     """Whether Autopilot removes as many dead voters as it safely can, instead of all or none."""
     updates_addresses = True

@@ -147,7 +147,7 @@ def test_results_from_previous_leadership_are_ignored() -> None:
     (ask,) = only(AskStats, found.effects)
     found.feed(LeadEnded(), LeadBegan())
     answer_stats(found, ask)
-    assert found.node.health().servers == ()
+    assert found.node.health().servers is None
     assert not found.feed(Finished(ask.number, "late"))
 
 

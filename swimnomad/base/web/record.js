@@ -124,6 +124,7 @@ const KINDS = {
   },
   life(run, at, [node, state]) {
     open(run.nodes[node].states, at, state);
+    markMembers(run, [node]);
     run.changes.push({ kind: "life", at, node, state });
   },
   cut(run, at, [node, isCut]) {
@@ -153,10 +154,12 @@ const KINDS = {
     });
   },
   meets(run, at, [observer, subjects]) {
+    markMembers(run, [observer, ...subjects]);
     run.changes.push({ kind: "meets", at, observer, subjects });
   },
   sees(run, at, [observer, subject, state, incarnation, accuser]) {
     if (!run.nodes[observer] || !run.nodes[subject]) return;
+    markMembers(run, [observer, subject]);
     run.changes.push({ kind: "sees", at, observer, subject, state, incarnation, accuser });
   },
   suspicion(run, at, [, subject, confirmations, left, outcome, isCloseCall = null, ...rest]) {
@@ -205,6 +208,12 @@ const KINDS = {
   },
 };
 
+function markMembers(run, numbers) {
+  for (const number of numbers) {
+    if (run.nodes[number]) run.nodes[number].isMember = true;
+  }
+}
+
 function addFault(run, step) {
   // The next round of a `repeat` replaces a fault that has no duration.
   const previous = run.steps.findLast(({ id }) => id === step.id);
@@ -222,6 +231,7 @@ export const newNode = (number, name, region, since) => ({
   name,
   region,
   since,
+  isMember: false, // whether it takes part in gossip; a tool or a Nomad client does not
   states: [], // process states: { from, to, state }
   cuts: [], // periods of isolation: { from, to, state }
   doubts: [], // peer counts by state: { at, suspect, failed, left, reaped }

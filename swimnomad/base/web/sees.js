@@ -47,7 +47,7 @@ export class Sees {
 
   /** Return all members of a small cluster, or the faulty and suspected ones of a large one. */
   membersToShow() {
-    const { nodes } = this.run;
+    const nodes = this.rows;
     if (nodes.length <= NAMED) return nodes;
     const most = Math.min(400, CELLS / nodes.length);
     return nodes.filter((node) => node.doubts.length || isTargeted(node)).slice(0, most);
@@ -65,8 +65,9 @@ export class Sees {
   draw() {
     const { at } = this.cursor;
     const views = viewsAt(this.run, at);
+    this.rows = this.run.nodes.filter((node) => node.isMember);
     this.members = this.membersToShow();
-    const many = this.run.nodes.length > this.members.length;
+    const many = this.rows.length > this.members.length;
     this.title.textContent =
       `At ${clock(at)}. Each row is an observer, each column a member` +
       `${many ? " that had a fault or was suspected" : ""}.`;
@@ -80,7 +81,7 @@ export class Sees {
   }
 
   drawCells(views) {
-    const { nodes } = this.run;
+    const nodes = this.rows;
     const isNamed = nodes.length <= NAMED;
     const max = this.maxSize();
     const labels = Math.min(
@@ -128,9 +129,10 @@ export class Sees {
     const right = isGoneAt(member, this.cursor.at) ? " right" : "";
     let begun = 0;
     let before = null;
-    const { length } = this.run.nodes;
+    const { length } = this.rows;
     const every = Math.max(Math.round(1 / down), 1);
-    const stateOf = (row) => (row === member.number ? "self" : views.state(row, member.number));
+    const stateOf = (row) =>
+      this.rows[row] === member ? "self" : views.state(this.rows[row].number, member.number);
     const state = (first) => {
       if (every === 1) return stateOf(first);
       const found = new Set();
@@ -157,8 +159,10 @@ export class Sees {
 
   /** Draw the rows of observers that are not running. */
   drawGone(views, { left, top, down }, width) {
-    return [...views.gone].map((row) =>
-      rect(left, top + row * down, width, Math.max(down, 0.5), "seen-gone"),
+    return this.rows.flatMap(({ number }, row) =>
+      views.gone.has(number)
+        ? [rect(left, top + row * down, width, Math.max(down, 0.5), "seen-gone")]
+        : [],
     );
   }
 
@@ -169,7 +173,7 @@ export class Sees {
       Array.from({ length: this.members.length + 1 }, (_, column) =>
         line(left + column * across, top, left + column * across, top + height, "mesh"),
       ),
-      Array.from({ length: this.run.nodes.length + 1 }, (_, row) =>
+      Array.from({ length: this.rows.length + 1 }, (_, row) =>
         line(left, top + row * down, left + width, top + row * down, "mesh"),
       ),
     );
@@ -177,9 +181,9 @@ export class Sees {
 
   /** Return a text summary of the members that some observer does not see as alive. */
   tell(views) {
-    const { run, cursor } = this;
-    const isSmall = run.nodes.length <= NAMED;
-    const doubted = run.nodes.filter((node) => {
+    const { rows: nodes, cursor } = this;
+    const isSmall = nodes.length <= NAMED;
+    const doubted = nodes.filter((node) => {
       const { suspect, failed, left } = views.doubts[node.number];
       return suspect + failed + left > 0 || (isSmall && this.strangers(views, node).length > 0);
     });
@@ -216,7 +220,7 @@ export class Sees {
     const box = this.frame.getBoundingClientRect();
     const { left, top, across, down } = this.cells ?? {};
     const member = this.members[Math.floor((clientX - box.left - left) / across)];
-    const observer = this.run.nodes[Math.floor((clientY - box.top - top) / down)];
+    const observer = this.rows[Math.floor((clientY - box.top - top) / down)];
     if (!member || !observer || member === observer) return [];
     const { at } = this.cursor;
     if (isGoneAt(observer, at)) return [`${observer.short} is not running`];

@@ -174,15 +174,9 @@ export class LiveMatrix extends Sees {
 
   drawHighlights() {
     const { left, top, across, down } = this.cells;
-    const [width, height] = [across * this.members.length, down * this.run.nodes.length];
+    const [width, height] = [across * this.members.length, down * this.rows.length];
     const boxes = [
-      ...this.run.nodes.map(({ name }, row) => [
-        `row ${name}`,
-        left,
-        top + row * down,
-        width,
-        down,
-      ]),
+      ...this.rows.map(({ name }, row) => [`row ${name}`, left, top + row * down, width, down]),
       ...this.members.map(({ name }, column) => {
         return [`column ${name}`, left + column * across, top, across, height];
       }),

@@ -18,7 +18,7 @@ x-base: &base
   healthcheck:
     test: [CMD, python3, -IS, /usr/local/bin/compose-ready]
     interval: 5s
-    timeout: 10s
+    timeout: 1m # On a busy machine, the check itself can take many seconds.
     start_period: 3m
 
 x-agent: &agent

@@ -51,7 +51,7 @@ install_for() {
   if [[ $* =~ real-time|long|hosts|containers|nomad-api|attach|kubernetes ]]; then
     install_programs serf:serf ip:iproute2 nft:nftables chromium:chromium curl:curl \
       openssl:openssl ping:iputils-ping fping:fping mtr:mtr-tiny jq:jq strace:strace \
-      tcpdump:tcpdump tshark:tshark nc:netcat-openbsd node:nodejs
+      tcpdump:tcpdump tshark:tshark nc:netcat-openbsd node:nodejs java:default-jdk-headless
     install_go
     install_products
   fi

@@ -15,10 +15,10 @@ from typing import Any, NoReturn
 
 import trio
 
-from swimnomad.base.fault_table import FaultTable
 from swimnomad.base.incremental import Incremental
 from swimnomad.base.names import Address, Operation
 from swimnomad.errors import OperationError
+from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.rpc.failures import RpcFailed, no_connection, relayed
 from swimnomad.live.rpc.methods import METHODS, AgentMethods
 from swimnomad.live.rpc.remote import PoolRemote
@@ -149,7 +149,7 @@ class SimServices:
 
     world: World
     host: Host | None
-    faults: FaultTable | None
+    faults: FaultShim | None
     remote: Remote | None = None
     rng: random.Random = field(default_factory=lambda: random.Random("services"))
     log: SimLog | None = None
@@ -487,7 +487,7 @@ class AgentWorld:
     ) -> SimAgent:
         """Start an agent at its configured gossip address. A client-only agent does not listen."""
         config.validate()
-        faults = FaultTable() if config.gossip.allow_faults else None
+        faults = FaultShim(random.Random(0)) if config.gossip.allow_faults else None
         if not config.server.enabled:
             services = SimServices(self.world, None, faults, PoolRemote(SimPool(self)))
             return SimAgent(Agent(config, None, services, node=node), None, services)

@@ -3,8 +3,11 @@
 import gc
 import importlib
 import inspect
+import os
+import sys
 import zlib
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -48,6 +51,12 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     is_steady = not item.get_closest_marker("real_clock")
     if is_steady and inspect.iscoroutinefunction(getattr(item, "obj", None)):
         item.add_marker(pytest.mark.trio(run=run_steadily))
+
+
+@pytest.fixture
+def python_with_httpx(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a scenario's command `python` be this interpreter, with its packages."""
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
 
 
 @pytest.fixture

@@ -27,6 +27,7 @@ PROGRAMS = {
     "fping": "the Debian package fping",
     "go": "Go, or requirements/go.txt",
     "ip": "the Debian package iproute2",
+    "java": "the Debian package default-jdk-headless",
     "jq": "the Debian package jq",
     "memberlist-node": "it with `go build -C reproduce/load/member -o DIRECTORY/memberlist-node`",
     "mtr": "the Debian package mtr-tiny",

@@ -14,6 +14,7 @@ pytest_plugins = ["pytester"]
 EXAMPLE_TESTS = {
     "examples/cache/test_cache.py",  # run by tests/cli/test_app_files.py
     "examples/shop/test_shop.py",  # run by tests/apps/test_explore.py
+    "examples/watcher/test_watcher.py",  # run by tests/testing/test_watcher_example.py
     "scenarios/test_random_faults.py",  # run by tests/scripting/test_exports.py
 }
 STUBS = """

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from swimnomad.base.faults import Bandwidth, Burst, LinkFault
+from swimnomad.base.faults import ApiFault, Bandwidth, Burst, LinkFault
 from swimnomad.base.latency import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import decode_text
@@ -14,7 +14,12 @@ from swimnomad.errors import UsageError
 EXAMPLE = '{"hosts": ["127.0.0.2"], "loss": 0.2, "latency": {"a": 0.05}}'
 """The example shown in error messages: 20% packet loss and 50 ms of latency."""
 
-_PARTS: Mapping[str, type[Value]] = {"latency": Latency, "burst": Burst, "bandwidth": Bandwidth}
+_PARTS: Mapping[str, type[Value]] = {
+    "latency": Latency,
+    "burst": Burst,
+    "bandwidth": Bandwidth,
+    "api": ApiFault,
+}
 
 
 def fault_to_json(fault: LinkFault) -> bytes:

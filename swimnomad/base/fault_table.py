@@ -10,6 +10,7 @@ import random
 from collections.abc import Iterator
 
 from swimnomad.base.faults import (
+    ApiFault,
     Bandwidth,
     Burst,
     LinkFault,
@@ -108,6 +109,18 @@ class FaultTable:
     def list_faults(self) -> dict[str, LinkFault]:
         """Return a copy of the active faults by name, oldest first."""
         return dict(self._faults)
+
+    def link_faults(self) -> list[LinkFault]:
+        """Return the active faults, without those of the HTTP API."""
+        return [rule.fault for rule in self._known.values()]
+
+    def api_faults(self, path: str, rng: random.Random) -> dict[str, ApiFault]:
+        """Return the faults that hit one request for a path, by name."""
+        return {
+            name: api
+            for name, fault in self._faults.items()
+            if (api := fault.api) and path.startswith(api.path) and rng.random() < api.rate
+        }
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
         """Add a fault, or replace the one with the same name while keeping its position.
@@ -219,6 +232,7 @@ class FaultTable:
         self._known = {
             name: known[name] if name in known and known[name].fault is fault else _Rule(fault)
             for name, fault in self._faults.items()
+            if not fault.api
         }
         for rule in self._known.values():
             fault = rule.fault

@@ -1,6 +1,6 @@
-"""The description of a link fault, which scenarios, the HTTP API and journals share."""
+"""The description of a fault, which scenarios, the HTTP API and journals share."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Literal
 
@@ -23,6 +23,8 @@ RATE_MAX = 1e12
 HEADER_BYTES_V4 = 28
 HEADER_BYTES_V6 = 48
 """Combined size of the IP and UDP headers, in bytes."""
+OBSERVER_HEADER = "swimnomad-observer"
+"""Marks the requests with which swimnomad watches a cluster. No `ApiFault` applies to them."""
 
 
 class Burst(Value, frozen=True, forbid_unknown_fields=True):
@@ -61,6 +63,37 @@ class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
         check_range(f"{where}.queue_bytes", self.queue_bytes, 0, RATE_MAX)
 
 
+class ApiFault(Value, frozen=True, forbid_unknown_fields=True):
+    """A fault of an agent's HTTP API, for the fraction `rate` of the requests below `path`.
+
+    The response is late by `delay` seconds. With `hang`, it also waits until the fault is removed.
+    With `reset` or `status`, the request is not executed: the agent resets the connection, or
+    responds with that error status.
+    """
+
+    delay: Seconds = 0.0
+    hang: bool = False
+    reset: bool = False
+    status: int = 0
+    rate: Share = 1.0
+    path: str = "/"
+
+    def problems(self) -> Iterator[tuple[str, str]]:
+        """Yield each invalid field, with the reason."""
+        if not (self.delay or self.hang or self.reset or self.status):
+            yield "delay", "required unless `hang`, `reset` or `status` is given"
+        if not 0 <= self.delay <= DELAY_MAX:
+            yield "delay", f"expected at most {DELAY_MAX:g} s, got {self.delay:g} s"
+        if self.status and not 400 <= self.status <= 599:
+            yield "status", f"expected an error status from 400 to 599, got {self.status}"
+        if self.status and self.reset:
+            yield "status", "cannot be combined with `reset`"
+        if not 0 < self.rate <= 1:
+            yield "rate", f"must be above 0% and at most 100%, got {100 * self.rate:g}%"
+        if not self.path.startswith("/") or "?" in self.path:
+            yield "path", "expected the start of a URL's path, such as /v1/agent"
+
+
 def exceeds_mtu(mtu: int, size: int, host: str) -> bool:
     """Return whether a UDP payload of `size` bytes to `host` exceeds `mtu`. 0 means no limit."""
     return 0 < mtu < size + (HEADER_BYTES_V6 if ":" in host else HEADER_BYTES_V4)
@@ -84,6 +117,8 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
     are per packet, from 0 to 1. TCP is affected only by `blocked`, `held`, `latency` and
     `bandwidth`, because the kernel hides the rest. With transport `tcp`, `loss` and `burst` add
     retransmission delays. `bandwidth` works only in the simulator; live agents reject it.
+
+    A fault with `api` affects the node's HTTP API instead, and can have no other field.
     """
 
     hosts: tuple[str, ...] = ()
@@ -108,6 +143,7 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
     held: bool | UnsetType = UNSET
     """Like `blocked`, but packets are held until the fault is removed instead of being dropped.
     Omitted if false, including in journals."""
+    api: ApiFault | UnsetType = UNSET
 
     def validate(self) -> None:
         """Check every field.
@@ -130,6 +166,11 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
         for part in (self.latency, self.burst, self.bandwidth):
             if part is not None:
                 part.validate()
+        if self.api:
+            for field, problem in self.api.problems():
+                raise UsageError(f"api.{field}: {problem}")
+            if self != LinkFault(api=self.api):
+                raise UsageError("api: cannot be combined with the fields of a link fault")
 
 
 SIMULATED_ONLY: Mapping[str, str] = frozendict(

@@ -8,6 +8,7 @@ import httpx
 import msgspec
 import trio
 
+from swimnomad.base.faults import OBSERVER_HEADER
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.runtime.nurseries import plain_nursery
 
@@ -21,7 +22,9 @@ async def open_client() -> AsyncIterator[tuple[httpx.AsyncClient, trio.Nursery]]
     """Yield a client for all agents, and a nursery whose tasks are cancelled at the end."""
     limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
     async with (
-        httpx.AsyncClient(timeout=HTTP_TIMEOUT, limits=limits, trust_env=False) as client,
+        httpx.AsyncClient(
+            timeout=HTTP_TIMEOUT, limits=limits, trust_env=False, headers={OBSERVER_HEADER: "1"}
+        ) as client,
         plain_nursery() as nursery,
     ):
         yield client, nursery

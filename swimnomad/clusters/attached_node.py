@@ -4,11 +4,9 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
-from urllib.parse import quote
 
 import msgspec
 
-from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address
 from swimnomad.clusters.api import request_json
@@ -223,19 +221,6 @@ class AttachedNode(ProgramNode):
                 faults = await request_json(self.client, "GET", self._shim_url)
                 return msgspec.convert(faults, dict[str, LinkFault])
         return None
-
-    async def set_shim_fault(self, name: str, fault: LinkFault) -> None:
-        """Add a fault to the shim, replacing any with the same name, or raise `OperationError`."""
-        url = f"{self._shim_url}/{quote(name, safe='')}"
-        await request_json(self.client, "PUT", url, content=fault_to_json(fault))
-
-    async def clear_shim_fault(self, name: str) -> None:
-        """Remove a fault from the shim, or raise `OperationError`."""
-        await request_json(self.client, "DELETE", f"{self._shim_url}/{quote(name, safe='')}")
-
-    @property
-    def _shim_url(self) -> str:
-        return f"{self.http_url}/v1/swimnomad/faults"
 
     async def check_running(self) -> None:
         """Do nothing: a node that has exited does not respond, which is reported."""

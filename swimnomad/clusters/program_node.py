@@ -14,6 +14,8 @@ from urllib.parse import quote
 import httpx
 import trio
 
+from swimnomad.base.fault_json import fault_to_json
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
@@ -69,7 +71,7 @@ class ProgramNode(ABC):
         member: Its name in member lists, as far as that is known.
         aliases: Other names that it may have there.
         agent_name: The name with which a Nomad client registers; empty if unknown.
-        is_client: Whether it is a Nomad client, which does not gossip.
+        is_client: Whether it is a Nomad client or a tool beside servers, and so does not gossip.
         is_on_host_network: Whether it is a container that uses the host's addresses.
         public_url: Where other programs on this machine reach its API; empty if they cannot.
         ports: The ports that differ from the program's defaults, by their default.
@@ -328,6 +330,19 @@ class ProgramNode(ABC):
         except OperationError as error:
             text = f"{self.name}: {error}"
             raise OperationError(text, may_have_happened=error.may_have_happened) from None
+
+    async def set_shim_fault(self, name: str, fault: LinkFault) -> None:
+        """Have swimnomad's agent inject a fault itself, or raise `OperationError`."""
+        url = f"{self._shim_url}/{quote(name, safe='')}"
+        await request_json(self.client, "PUT", url, content=fault_to_json(fault))
+
+    async def clear_shim_fault(self, name: str) -> None:
+        """Undo `set_shim_fault`, or raise `OperationError`."""
+        await request_json(self.client, "DELETE", f"{self._shim_url}/{quote(name, safe='')}")
+
+    @property
+    def _shim_url(self) -> str:
+        return f"{self.http_url}/v1/swimnomad/faults"
 
     def url_of(self, template: str, values: Placeholders) -> str:
         """Return a URL of the program's definition, with the port that this node uses."""

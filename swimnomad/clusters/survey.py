@@ -30,6 +30,8 @@ class Survey:
         self._roster = place.roster
         self._unsupported: set[str] = set()
         """The nodes whose gossip could not be decoded at the latest examination."""
+        self._listed: set[str] = set()
+        """The nodes that were in any member list then, whatever their status."""
 
     async def examine(self) -> dict[str, list[str]]:
         """Find out how each member can be observed, and its name, address and role.
@@ -46,6 +48,7 @@ class Survey:
         members = self._roster.members
         alive_by_node: dict[str, list[str]] = {}
         self._unsupported.clear()
+        self._listed.clear()
 
         async def examine(node: AttachedNode) -> None:
             if node.container and not node.host:
@@ -81,6 +84,7 @@ class Survey:
         for entry in entries:
             if name := self._roster.node_of(entry):
                 _learn_from(entry, self._roster.nodes[name])
+                self._listed.add(name)
         alive = self._roster.alive_in(entries)
         if node.name not in alive and not node.program.command:
             raise NoAnswer("it lists no member at its own address")  # ACLs also hide members.
@@ -102,7 +106,8 @@ class Survey:
             refusal = printable(f"cannot read the member list of {name}: {node.problem}")
             if node.problem and name in self._unsupported:
                 raise ClusterRefusal(refusal)
-            if node.problem and (name in listed or not listed):
+            # A member that is still starting may be listed as failed or left.
+            if node.problem and (name in listed or name in self._listed or not listed):
                 raise ClusterRefusal(
                     f"{refusal}. If it is starting or stopping, try again. "
                     f"If gossip is encrypted, pass the key with --key-file or in {KEY_VARIABLE}"

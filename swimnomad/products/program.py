@@ -79,6 +79,11 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         return f"`{shlex.join([*self.command[:1], *script])}`"
 
     @property
+    def is_tool(self) -> bool:
+        """Whether it is a command that reports neither a member list nor a leader."""
+        return bool(self.command) and self.members == MemberSource() and not self.leader
+
+    @property
     def features(self) -> frozenset[str]:
         """The optional steps, checks and `cluster` keys that the program supports."""
         launcher = self.launcher

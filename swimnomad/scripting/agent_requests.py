@@ -13,6 +13,7 @@ from typing import Protocol
 import httpx
 from starlette.types import Message, Scope
 
+from swimnomad.features.api.on_sim import api_of
 from swimnomad.features.api.sim.api import HTTP_PORT, SimApi
 from swimnomad.features.api.sim.exchange import Exchange, is_last
 from swimnomad.scenario.backends.sim.backend import SimBackend
@@ -91,12 +92,11 @@ class AgentRequests(httpx.BaseTransport):
         action()
 
     def _open(self, request: _Request) -> None:
-        run = self._driver.current_run()
-        if self._api is None or self._api.run is not run:
+        api = api_of(self._driver.current_run().backend)
+        if api is not self._api:
             self._close_api()
-            self._api = SimApi(run)
-            self._close_api = weakref.finalize(self, self._api.close)
-        request.exchange = self._api.request(request.node, request.scope, request.body)
+            self._api, self._close_api = api, weakref.finalize(self, api.close)
+        request.exchange = api.request(request.node, request.scope, request.body)
         request.repeated = request.taken
 
     def _disconnect(self, request: _Request) -> None:
@@ -126,6 +126,8 @@ class AgentRequests(httpx.BaseTransport):
             raise httpx.ReadTimeout(
                 f"{request.node} sent nothing for {timeout:g} simulated seconds"
             )
+        if exchange.is_reset:
+            raise httpx.ReadError(f"{request.node} reset the connection")
         raise httpx.RemoteProtocolError(f"{request.node} exited before the end of its response")
 
 

@@ -8,7 +8,9 @@ The calls are recorded as a scenario, and their arguments pass through the loade
 import html
 import operator
 import os
+import random
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Self, Unpack, get_args
 
@@ -40,7 +42,7 @@ from swimnomad.scripting.arguments import (
     reject_unknown,
 )
 from swimnomad.scripting.attached import detached
-from swimnomad.scripting.driver import MemberView
+from swimnomad.scripting.driver import Driver, MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
 from swimnomad.scripting.generated.options import ClusterOptions, cluster_section
 from swimnomad.scripting.generated.steps import StepMethods
@@ -61,6 +63,7 @@ from swimnomad.tools.report.record import Ending, RunRecord
 from swimnomad.tools.report.recorder import header_of
 lazy from swimnomad.features.apps.keys import AppKeys
 lazy from swimnomad.features.apps.processes.application import Application
+lazy from swimnomad.scripting.placed_client import PlacedTransport
 
 KEYWORDS = (
     "nodes",
@@ -154,21 +157,21 @@ class Cluster(StepMethods[StepResult]):
         # As `--program` does, it names what the running nodes are.
         program = "" if attach is None else scalar_text(cluster.pop("program", None) or "")
         port_tags = {} if listen is None else cluster.pop("tags", {}) or {}
-        self._seed = operator.index(seed)
+        seed = operator.index(seed)
         functions = function_keys("app-members", members) | function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
-        with files_read() as self._inputs:
+        with files_read() as inputs:
             top: dict[str, object] = {"name": name, "network": network, "skip-idle": skip_idle}
             top["figures"] = list(figures) or None
             setup = parse_setup(top, section, backend)
         if listen is not None:
-            self._driver = serve_cluster(setup, self._seed, listen, join, port_tags)
+            driver = serve_cluster(setup, seed, listen, join, port_tags)
         elif attach is None:
-            self._driver = start_cluster(setup, self._seed, backend, app, members)
+            driver = start_cluster(setup, seed, backend, app, members)
         else:
-            self._driver = attach_to_cluster(
+            driver = attach_to_cluster(
                 setup,
-                self._seed,
+                seed,
                 attach,
                 given_keys=section,
                 program=program,
@@ -177,7 +180,12 @@ class Cluster(StepMethods[StepResult]):
                 keep_faults=keep_faults,
                 allow_remote_engine=allow_remote_engine,
             )
-        self._session = Session(self._driver, self._seed)
+        self._open(driver, seed, inputs)
+
+    def _open(self, driver: Driver, seed: int, inputs: Iterable[Path] = ()) -> None:
+        """Start the session. No output may overwrite the `inputs`."""
+        self._driver, self._seed, self._inputs = driver, seed, inputs
+        self._session = Session(driver, seed)
 
     @property
     def _script(self) -> Script:
@@ -316,25 +324,39 @@ class Cluster(StepMethods[StepResult]):
         check()
         self._app.conditions.append(check)
 
-    def http(self, node: str, port: int | None = None, **options: Any) -> httpx.Client:  # noqa: ANN401
+    def http(
+        self,
+        node: str,
+        port: int | None = None,
+        *,
+        origin: str | None = None,
+        **options: Any,  # noqa: ANN401
+    ) -> httpx.Client:
         """Return an HTTP client for the API of a real or simulated agent, or for your own code.
 
-        The client is outside the cluster: it notices the faults of the node, but is on neither side
-        of a partition. Time passes during its requests, which are not part of the saved scenario.
+        Time passes during its requests, which are not part of the saved scenario.
 
         Args:
             node: The host of its base URL.
             port: The port. The default is that of the agent's API, or your code's only one.
+            origin: The node, zone or region that the requests come from. They then meet the
+                partitions, loss and latency of TCP on that path. By default, the client is outside
+                the cluster: it notices the faults of the node, but none of its links.
             options: Arguments of `httpx.Client`, such as `timeout`. With `verify`, it uses HTTPS.
 
         Raises:
-            UsageError: If the node does not exist, or has no such default port.
+            UsageError: If the node or origin does not exist, or the node has no such default port.
         """
-        node = self._driver.node_named(node)
-        with self._driver.lock:
-            client = self._driver.http(node, port, options, self._session.wait_until)
-        self._driver.has_sent_requests = True
-        return client
+        driver, session = self._driver, self._session
+        node, place = driver.node_named(node), origin and driver.place_named(origin)
+        with driver.lock:
+            url, transport = driver.connect(node, port, options, session.wait_until)
+        if place:
+            rng = random.Random(f"{self._seed}/{place}/{node}/{self.now}")
+            path_to = partial(driver.path, place)
+            transport = PlacedTransport(transport, path_to, lambda: session.now, session.sleep, rng)
+        driver.has_sent_requests = True
+        return driver.client(url, transport, **options)
 
     def close(self) -> None:
         """Stop what was started, or undo the faults of an attached cluster and verify that.
@@ -370,7 +392,7 @@ class Cluster(StepMethods[StepResult]):
             UsageError: If the node does not exist or its process has ended.
         """
         if (name := self._driver.node_named(node)) not in self.nodes:
-            raise UsageError(f"{name} is a Nomad client, which has no member list")
+            raise UsageError(f"{name} is a Nomad client or a tool, and has no member list")
         return self._driver.members(name)
 
     def outside_members(self) -> dict[str, OutsideMember]:

@@ -3,6 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from typing import Any, Concatenate, NamedTuple
 
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import Script
 from swimnomad.tools.report.record import RecordLine
 lazy from swimnomad.features.apps.processes.application import Application
+lazy from swimnomad.scenario.running.paths import Faults
 
 type Call[**P, T] = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
 """An async method of `Playback`."""
@@ -96,10 +98,18 @@ class Driver(ABC):
         """Return the member list of a known node."""
 
     @abstractmethod
-    def http(
+    def connect(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
-    ) -> httpx.Client:
-        """Return a client for a known node. `wait` advances the run to a time."""
+    ) -> tuple[str, httpx.BaseTransport]:
+        """Return the URL of a known node, and a transport. `wait` advances the run to a time."""
+
+    def client(self, url: str, transport: httpx.BaseTransport, **options: Any) -> httpx.Client:  # noqa: ANN401
+        """Return a client for the result of `connect`."""
+        return httpx.Client(base_url=url, transport=transport, trust_env=False, **options)
+
+    def path(self, origin: str, host: str) -> tuple[Faults, Faults]:
+        """Return the answer of `Playback.path`."""
+        return self.read(partial(Playback.path, origin=origin, host=host))
 
     @abstractmethod
     def logs(self) -> dict[str, str]:
@@ -140,6 +150,12 @@ class Driver(ABC):
         node = NodeResolver(self.names(), self.roles).node(str(name))
         self.script.aliases.add(name)
         return node
+
+    def place_named(self, name: str) -> str:
+        """Return a zone, region or site as it is, and anything else as `node_named` does."""
+        setup = self.script.setup
+        places = {*setup.cluster.zones, *setup.cluster.by_region, *setup.network.sites}
+        return name if name in places else self.node_named(name)
 
     def roles(self) -> dict[str, RaftRoles]:
         """Return the roles in each region that has a leader, or raise `UsageError` without Raft."""

@@ -49,7 +49,7 @@ class SimulatedClient(httpx.Client):
             response.elapsed = timedelta(seconds=self._now() - start)
         # Reading a streamed body advances the time too.
         assert isinstance(response.stream, httpx.SyncByteStream)
-        response.stream = _Body(response.stream, self._call_locked)
+        response.stream = Body(response.stream, self._call_locked)
         return response
 
     def _call_locked[T](self, function: Callable[[], T], /) -> T:
@@ -72,14 +72,16 @@ class AppTransport(httpx.BaseTransport):
         }
         response = self._call(partial(self._connections.handle_request, request))
         assert isinstance(response.stream, httpx.SyncByteStream)
-        response.stream = _Body(response.stream, self._call)
+        response.stream = Body(response.stream, self._call)
         return response
 
     def close(self) -> None:
         self._connections.close()
 
 
-class _Body(httpx.SyncByteStream):
+class Body(httpx.SyncByteStream):
+    """A body whose every read goes through `call`."""
+
     def __init__(self, stream: httpx.SyncByteStream, call: Call) -> None:
         self._stream, self._call = stream, call
 

@@ -6,9 +6,8 @@ from typing import cast
 from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
 from swimnomad.scripting.http import advance_until
-from swimnomad.sim.cluster import SimCluster
 lazy from swimnomad.features.apps.processes.application import RecordedProcess
-lazy from swimnomad.features.apps.processes.cluster import AppCluster
+lazy from swimnomad.features.apps.processes.hosting import Processes
 lazy from swimnomad.features.apps.sim.client import ClientProcess
 lazy from swimnomad.features.apps.sim.net.messages import is_loopback
 
@@ -20,20 +19,22 @@ class Outside:
     """Runs calls in the client's process of a simulation.
 
     Args:
-        cluster: Returns the current cluster, which changes with each replay.
+        processes: Returns the nodes' processes, which change with each replay.
         advance: Advances the simulated time by some seconds.
     """
 
-    def __init__(self, cluster: Callable[[], SimCluster], advance: Callable[[float], None]) -> None:
-        self._cluster, self._advance = cast(Callable[[], AppCluster], cluster), advance
-        nodes = self._cluster()
+    def __init__(
+        self, processes: Callable[[], Processes], advance: Callable[[float], None]
+    ) -> None:
+        self._processes, self._advance = processes, advance
+        nodes = self._processes()
         self.process = ClientProcess(f"{nodes.world.seed}/client")
         nodes.app.client = RecordedProcess(self.process)
         nodes.connect_client()
 
     def call[T](self, function: Callable[[], T], /) -> T:
         """Run a blocking function, and advance the time until it returns."""
-        self._cluster()  # A replay must come first, or it would not wake the process.
+        self._processes()  # A replay must come first, or it would not wake the process.
         outcomes = self.process.submit(function)
         advance_until(lambda: outcomes, self._advance)
         return cast(T, outcomes[0].unwrap())
@@ -44,12 +45,12 @@ class Outside:
         Raises:
             UsageError: If it does not listen on exactly one.
         """
-        limit = self._cluster().world.now + LISTEN_SECONDS
+        limit = self._processes().world.now + LISTEN_SECONDS
         advance_until(
-            lambda: self._cluster().tcp_addresses(node) or self._cluster().world.now >= limit,
+            lambda: self._processes().tcp_addresses(node) or self._processes().world.now >= limit,
             self._advance,
         )
-        addresses = self._cluster().tcp_addresses(node)
+        addresses = self._processes().tcp_addresses(node)
         ports = sorted({one.port for one in addresses if not is_loopback(one.host)})
         if len(ports) == 1:
             return ports[0]

@@ -30,6 +30,7 @@ from swimnomad.scripting.script import MOMENT, PLACES
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
 lazy from swimnomad.features.servers.leadership import Leadership
+lazy from swimnomad.scenario.running.paths import Faults, tcp_path
 
 
 class NodeInfo(NamedTuple):
@@ -149,6 +150,14 @@ class Playback:
             if region and (leader := region.claimant) in servers:
                 roles[pool] = RaftRoles(leader, [name for name in servers if name != leader])
         return roles
+
+    def path(self, origin: str, host: str) -> tuple[Faults, Faults]:
+        """Return the `tcp_path` to the node with a name or an IP address, if there is one."""
+        backend = self.run.backend
+        for name in self.run.facts.nodes.processes:
+            if host in (name.lower(), backend.host_of(name)):
+                return tcp_path(self.run, origin, name)
+        return (), ()
 
     def outside_members(self) -> list[OutsideMember]:
         """Return the real programs that have joined simulated nodes."""

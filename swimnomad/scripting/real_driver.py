@@ -6,6 +6,7 @@ import threading
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from functools import partial
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import Any, cast
 
@@ -19,7 +20,6 @@ from swimnomad.base.user_code import naming_seed
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.live.runtime.lifeline import start_child
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.aliases import renamed
 from swimnomad.scenario.files.real_programs import as_configured, with_real_version
@@ -41,19 +41,20 @@ from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.script import Script
 lazy from swimnomad.scenario.backends.hosts.backend import check_unplanned
+lazy from swimnomad.scenario.running.paths import Faults
 
 type Reply = outcome.Outcome[object] | worker.Ended
 
 
 class _Worker:
-    """The child process. `ended` is its last message, or None while it runs."""
+    """The child process or thread. `ended` is its last message, or None while it runs."""
 
-    def __init__(self, command: list[str], resources: ExitStack, seed: int) -> None:
+    def __init__(self, launch: worker.Launch, resources: ExitStack, seed: int) -> None:
         self._seed = seed
         self.ended: worker.Ended | None = None
         self._resources, self._lock = resources, threading.RLock()
         self._send_lock = threading.RLock()
-        self._process, self._connection = start_child(command)
+        self._join, self._connection = launch()
 
     def call(self, method: Callable[..., object], /, *args: object, **kwargs: object) -> Any:  # noqa: ANN401
         return self.ask((method, args, kwargs))
@@ -100,7 +101,7 @@ class _Worker:
                 with self._send_lock:
                     self.ended = reply
                     self._connection.close()
-                self._process.wait()
+                self._join()
                 self._resources.close()
         return reply
 
@@ -110,7 +111,7 @@ class RealDriver(Driver):
 
     is_real_time = True
 
-    def __init__(self, start: worker.Start) -> None:
+    def __init__(self, start: worker.Start, launch: worker.Launch | None = None) -> None:
         began = perf_counter()
         self.on, self._seed = start.on, start.seed
         self._given = start.setup.cluster
@@ -121,7 +122,7 @@ class RealDriver(Driver):
             hosts = real_agents(as_configured(setup), RunOptions(on=start.on))
             start = replace(start, setup=setup, agents=resources.enter_context(hosts))
             command = isolation.isolated(worker.__name__)
-        self._worker = _Worker(command, resources, start.seed)
+        self._worker = _Worker(launch or partial(worker.in_process, command), resources, start.seed)
         weakref.finalize(self, self._worker.close)
         self.script = Script(self._worker.ask(start), is_real_time=True)
         if note := ignored_note(self._given, self.script.setup, start.keys):
@@ -159,12 +160,16 @@ class RealDriver(Driver):
             name = python_name(expectation.word)
             raise UsageError(f"{name} cannot start this late on real agents: {error}") from None
 
+    def ask(self, method: Callable[..., object], /, *args: object) -> Any:  # noqa: ANN401
+        """Return the answer of any method of the worker's playback."""
+        return self._worker.call(method, *args)
+
     def members(self, node: str) -> list[MemberView]:
         return list(self._worker.call(RealTimePlayback.members, node))
 
-    def http(
+    def connect(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
-    ) -> httpx.Client:
+    ) -> tuple[str, httpx.BaseTransport]:
         own = {name: options.pop(name) for name in TRANSPORT_OPTIONS if name in options}
         if not isinstance(own.get("verify", True), bool | str):
             raise UsageError("verify: on real agents, expected a boolean or the path of a CA file")
@@ -172,8 +177,10 @@ class RealDriver(Driver):
         url = f"{'https' if 'verify' in own else 'http'}://{address}"
         cluster = self.script.setup.cluster
         may_elect = cluster.raft or cluster.runs_commands
-        transport = _Transport(self._worker, number, "" if may_elect else self.no_raft)
-        return httpx.Client(base_url=url, transport=transport, trust_env=False, **options)
+        return url, _Transport(self._worker, number, "" if may_elect else self.no_raft)
+
+    def path(self, origin: str, host: str) -> tuple[Faults, Faults]:
+        return cast("tuple[Faults, Faults]", self._worker.call(Playback.path, origin, host))
 
     def logs(self) -> dict[str, str]:
         return dict(self._worker.call(RealTimePlayback.logs))

@@ -15,7 +15,6 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.sim_playback import member_list
-from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.gossip.backend import ServedBackend
 from swimnomad.tools.served.gossip.options import PortOptions
@@ -35,7 +34,6 @@ class ServedPlayback(RealTimePlayback):
 
     @asynccontextmanager
     async def built(self) -> AsyncIterator[None]:
-        collect_in_short_pauses()
         async with self._cluster.running():
             yield
 

@@ -164,6 +164,10 @@ class Session:
             self._script.waited(self._driver.now)
         self.raise_app_failure()
 
+    def sleep(self, seconds: float) -> None:
+        """Advance by some seconds."""
+        self.wait_until(round(self.updated_script().now + seconds, PLACES))
+
     def wait_for(self, condition: Condition, timeout: float) -> None:
         """Advance until a condition holds, or raise `ExpectationFailed` after `timeout`."""
         failure = self._try_waiting(condition, timeout)

@@ -43,9 +43,9 @@ from swimnomad.scripting.sim_playback import SimPlayback, member_list
 from swimnomad.tools.report.record import RecordLine
 lazy from swimnomad.features.api.sim.api import HTTP_PORT, api_problem
 lazy from swimnomad.features.apps.checks import with_test_check
-lazy from swimnomad.features.apps.on_sim import AppBackend
 lazy from swimnomad.features.apps.processes.choice import application_of
 lazy from swimnomad.features.apps.processes.function import FunctionApp, Main
+lazy from swimnomad.features.apps.processes.hosting import HasProcesses
 lazy from swimnomad.features.apps.sim.member_list import Members
 lazy from swimnomad.scenario.backends.sim.backend import SimBackend
 lazy from swimnomad.scenario.running.runner import Run
@@ -72,7 +72,7 @@ class SimDriver(Driver):
         if setup.cluster.runs_function:
             self._home = HomeThread()
             self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
-        elif setup.cluster.runs_commands:
+        elif setup.cluster.has_commands:
             self.app = application_of(setup.cluster, is_recorded=True)
         if self.app is not None:
             weakref.finalize(self, self.app.close)
@@ -140,11 +140,15 @@ class SimDriver(Driver):
         with self._read_lock:
             return member_list(self.current_run(), node)
 
-    def http(
+    def connect(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
-    ) -> httpx.Client:
-        connect = self._connect_to_agent if self.app is None else self._connect_to_app
-        url, transport = connect(node, port, options, wait)
+    ) -> tuple[str, httpx.BaseTransport]:
+        cluster = self.script.setup.cluster
+        is_agent = not (cluster.runs_own_code or node in cluster.tool_nodes)
+        connect = self._connect_to_agent if is_agent else self._connect_to_app
+        return connect(node, port, options, wait)
+
+    def client(self, url: str, transport: httpx.BaseTransport, **options: Any) -> httpx.Client:  # noqa: ANN401
         return SimulatedClient(
             lambda: self.now, self.lock, base_url=url, transport=transport, **options
         )
@@ -166,7 +170,7 @@ class SimDriver(Driver):
         if self._outside is None:
             create = partial(
                 Outside,
-                lambda: self._current().run.backend.cluster,
+                lambda: cast("HasProcesses", self._current().run.backend).processes,
                 lambda seconds: wait(round(self.script.now + seconds, PLACES)),
             )
             self._outside = self._at_home(create)
@@ -211,7 +215,7 @@ class SimDriver(Driver):
         options = RunOptions(has_journal=False, logs=logs)
         self._playback = playback = SimPlayback(scenario, self._seed, options)
         if self.app is not None:
-            cast("AppBackend", playback.run.backend).app = self.app
+            cast("HasProcesses", playback.run.backend).app = self.app
         try:
             self.call(lambda its: its.run.open())
             for number, action in enumerate(self.script.actions):

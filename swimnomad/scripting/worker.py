@@ -1,7 +1,8 @@
 """The child process that runs a script's real-time cluster, with a socket as its standard input.
 
-A thread would not do. This process observes the agents even while the script holds the GIL, can be
-the sandbox of `hosts`, and still cleans up if the script is killed.
+Unlike a thread, this process observes the agents even while the script holds the GIL, can be the
+sandbox of `hosts`, and still cleans up if the script is killed. Only the fixture uses a thread,
+because its nodes are in the test's own process.
 """
 
 import inspect
@@ -11,7 +12,8 @@ import socket  # noqa: TID251 - the connection to the script
 from collections.abc import Callable
 from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import dataclass, field
-from multiprocessing.connection import Connection
+from multiprocessing.connection import Connection, Pipe
+from threading import Thread
 from typing import Any
 
 import httpx
@@ -22,7 +24,7 @@ from msgspec.structs import replace
 from swimnomad.base.values import Value
 from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.errors import OperationError, SwimnomadError
-from swimnomad.live.runtime.lifeline import connect_to_parent
+from swimnomad.live.runtime.lifeline import connect_to_parent, start_child
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
 from swimnomad.scenario.facts.events import CheckResult
@@ -35,6 +37,7 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback
+from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.served.gossip.options import PortOptions
 lazy from swimnomad.scenario.backends.attach import describe
 lazy from swimnomad.scripting.served_playback import ServedPlayback
@@ -84,13 +87,37 @@ class Ended:
     """The failed check, if an attached cluster was not left as it was."""
 
 
+type MakePlayback = Callable[[Start], RealTimePlayback]
+type Launch = Callable[[], tuple[Callable[[], object], Connection]]
+"""Starts a worker. It returns a function that waits for the worker's end, and the connection."""
+
+
+def in_process(command: list[str]) -> tuple[Callable[[], object], Connection]:
+    """Start the worker as a child process, with a command that runs this module."""
+    process, connection = start_child(command)
+    return process.wait, connection
+
+
+def in_thread(make_playback: MakePlayback) -> tuple[Callable[[], object], Connection]:
+    """Start the worker as a thread, for a playback whose nodes all live in this process."""
+    connection, own_end = Pipe()
+    thread = Thread(target=_serve, args=(own_end, make_playback), name="swimnomad", daemon=True)
+    thread.start()
+    return thread.join, connection
+
+
 def main() -> None:
     """Serve one script."""
-    with connect_to_parent() as script, suppress(EOFError, ConnectionError):
-        _disconnect_on_signals(script)
+    script = connect_to_parent()
+    _disconnect_on_signals(script)
+    _serve(script)
+
+
+def _serve(script: Connection, make_playback: MakePlayback | None = None) -> None:
+    with script, suppress(EOFError, ConnectionError):
         ended = Ended()
         try:
-            _run(script.recv(), script, ended)
+            _run(script.recv(), script, ended, make_playback)
         except SwimnomadError as error:
             ended.error = error
         script.send(ended)
@@ -107,7 +134,9 @@ def _disconnect_on_signals(script: Connection) -> None:
         signal.signal(number, stop_reading)
 
 
-def _run(start: Start, script: Connection, ended: Ended) -> None:
+def _run(
+    start: Start, script: Connection, ended: Ended, make_playback: MakePlayback | None
+) -> None:
     setup, options = start.setup, RunOptions(on=start.on, logs_waits=False)
     with ExitStack() as stack:
         if start.attach is not None:
@@ -115,7 +144,10 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
             setup = fitted_setup(setup, describe.describe(running), start.keys)
             options = replace(options, running=running)
         playback: RealTimePlayback
-        if start.ports is not None:
+        if make_playback is not None:
+            playback = make_playback(start)
+        elif start.ports is not None:
+            collect_in_short_pauses()
             playback = ServedPlayback(setup, start.seed, start.ports)
         else:
             agents = start.agents or stack.enter_context(real_agents(setup, options))

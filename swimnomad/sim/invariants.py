@@ -431,7 +431,7 @@ class Invariants:
 
     def _touched_by(self, host: Host) -> Iterator[str]:
         """Yield the remote hosts affected by a host's fault rules."""
-        faults = host.faults.list_faults().values()
+        faults = host.faults.link_faults()
         if any(not fault.hosts for fault in faults):
             yield from self._nodes
             return
@@ -442,7 +442,7 @@ class Invariants:
 
     def _has_harmful_rules(self, host: Host) -> bool:
         """Return whether a host's fault rules do more than lose a negligible number of packets."""
-        faults = host.faults.list_faults().values()
+        faults = host.faults.link_faults()
         if any(
             one != LinkFault(one.hosts, one.direction, one.transport, loss=one.loss)
             for one in faults

@@ -152,11 +152,15 @@ class StreamNetwork:
     def abandon(self, host: StreamHost) -> None:
         """Reset all connections of a process that has died."""
         for end in list(host.streams.values()):
-            end.is_closed = True
-            end.queue.clear()
-            if end.peer is not None:
-                self._reset(end, end.peer)
-        host.streams.clear()
+            self.abort(end)
+
+    def abort(self, end: StreamEnd) -> None:
+        """Reset one connection, and discard what it has not sent."""
+        end.host.streams.pop(end.stream, None)
+        end.is_closed = True
+        end.queue.clear()
+        if end.peer is not None:
+            self._reset(end, end.peer)
 
     def _listener(self, end: StreamEnd) -> StreamHost | None:
         listener, gateway = self.network.endpoint_at(end.remote), self.network.gateway

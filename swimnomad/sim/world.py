@@ -151,7 +151,8 @@ class World:
         self.wake()
         self.hosts[node].faults.set_fault(name, fault)
         self.network.release(node)
-        self._note(node, "set-fault", name=name, rule=fault)
+        if not fault.api:  # A journal has no HTTP requests.
+            self._note(node, "set-fault", name=name, rule=fault)
 
     def clear_faults(self, node: str, name: str | None = None) -> int:
         """Remove one or all of a node's faults and return the number removed."""

@@ -7,11 +7,11 @@
             cluster.kill("s2")
             cluster.wait_until(lambda: my_tool(cluster.http_url()) == {"s2": "failed"})
 
-`local_cluster` is the async version for trio tests, and `swimnomad.testing.plugin` provides a
-pytest fixture. The agents gossip over real loopback sockets and serve the HTTP API. They use
-ephemeral ports, so tests can run in parallel. With `on="sim"`, the nodes are simulated.
+It is a `Cluster`, and `swimnomad.testing.plugin` provides it as a pytest fixture. The agents gossip
+over real loopback sockets and serve the HTTP API. They use ephemeral ports, so tests can run in
+parallel. With `on="sim"`, the nodes are simulated. `local_cluster` has bare agents for trio tests.
 
-To read the code, start with `cluster.py`; `threaded.py` is its blocking wrapper.
+To read the code, start with `running.py`.
 """
 
 from importlib import import_module
@@ -23,7 +23,7 @@ __all__ = ["InProcessCluster", "RunningCluster", "local_cluster", "running_clust
 
 if TYPE_CHECKING:
     from swimnomad.testing.cluster import InProcessCluster, local_cluster
-    from swimnomad.testing.threaded import RunningCluster, running_cluster
+    from swimnomad.testing.running import RunningCluster, running_cluster
 else:
 
     def __getattr__(name: str) -> object:
@@ -31,5 +31,5 @@ else:
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         require_unix("swimnomad.testing")
-        module = "threaded" if name.lower().startswith("running") else "cluster"
+        module = "running" if name.lower().startswith("running") else "cluster"
         return getattr(import_module(f"{__name__}.{module}"), name)

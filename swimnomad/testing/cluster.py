@@ -1,88 +1,205 @@
-"""A cluster of real agents that share one trio event loop."""
+"""`local_cluster`: bare agents in a trio test's own event loop, which the test can look inside.
 
-import random
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+It cannot be a `Cluster`, whose methods block, and whose `pause` would stop the test's own loop.
+"""
+
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Literal
+from typing import Unpack
 
 import msgspec
 import trio
 
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
+from swimnomad.base.prose import abbreviated
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
-from swimnomad.live.cluster.agent_addresses import loopback_base, plan_places
-from swimnomad.live.cluster.spec import SIMULATED_NODES_MAX, ClusterSpec
+from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.nomad.acl.policies import rules_problem
-from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
-from swimnomad.nomad.state.limits import policy_problem
-from swimnomad.nomad.timings import removes_dead_servers
-from swimnomad.protocol.raft.config import SERVERS_MAX
-from swimnomad.testing.base import ClusterBase, is_ready
-lazy from swimnomad.scenario.spec.capabilities import capabilities
-lazy from swimnomad.testing.simulated import InProcessSimulation, simulated_cluster
+from swimnomad.nomad.state.records import READY
+from swimnomad.nomad.state.store import StateStore
+from swimnomad.protocol.serf.events import Status
+from swimnomad.testing.options import Keywords, Options, Secrets, load_policies, secret_of
 
-NODES_MAX = 250
 READY_TIME = 30.0
 """Seconds to wait for agents to converge; generous, to allow for a busy machine."""
-_POLL_INTERVAL = 0.05
-"""Polling interval in seconds, for conditions that depend on more than agent events."""
 _HURRY_INTERVAL = 0.05
-_QUICK_HEARTBEATS = {
-    "server.min_heartbeat_ttl": 1.0,
-    "server.heartbeat_grace": 3.0,
-    "server.failover_heartbeat_ttl": 15.0,
-}
-"""Heartbeat settings that mark a stopped client node down within 5 s instead of 30 s."""
+_PARTITION = "partition"
 
 
-class InProcessCluster(ClusterBase[LiveAgent]):
+class InProcessCluster:
     """A cluster of in-process agents: servers s1, s2, … and client nodes c1, c2, ….
 
     `cluster["s1"]` returns a running agent, with `http_url`, `facade`, `core` and `endpoint`.
     """
 
     def __init__(self, configs: Sequence[AgentConfig], nursery: trio.Nursery) -> None:
-        super().__init__(
-            (config.node_name for config in configs if config.server.enabled),
-            (config.node_name for config in configs if not config.server.enabled),
-        )
+        servers = [config.node_name for config in configs if config.server.enabled]
+        clients = [config.node_name for config in configs if not config.server.enabled]
+        self._resolver = NodeResolver(running_names(servers, clients, ()), self._roles)
+        self._agents: dict[str, LiveAgent] = {}
+        self._secrets: Secrets = {}
+        self._is_partitioned = False
         self._configs = {config.node_name: config for config in configs}
         self._ended: dict[str, trio.Event] = {}
         self._nursery = nursery
         self._changed = trio.Event()
 
-    async def _start_clients(self) -> None:
-        for name, config in self._configs.items():
-            if not config.server.enabled:
-                await self._start_and_join(name)
+    def __getitem__(self, name: str) -> LiveAgent:
+        """Return the running agent with this name, which may also be `node-3` or `leader`.
 
-    async def _wait_ready(self, name: str) -> None:
-        """Wait for a client node to be ready, forcing its first heartbeat to save up to 10 s."""
+        Raises:
+            UsageError: If no agent of that name is running.
+        """
+        try:
+            return self._agents[self._resolver.node(name)]
+        except KeyError:
+            running = abbreviated(self.names) if self._agents else "none"
+            raise UsageError(f"agent {name!r} is not running (running: {running})") from None
 
-        async def hurry() -> None:
-            while True:
-                await trio.sleep(_HURRY_INTERVAL)
-                self[name].facade.on_answer()
+    @property
+    def names(self) -> list[str]:
+        """The names of the running agents, in start order."""
+        return list(self._agents)
 
-        async with plain_nursery() as nursery:
-            nursery.start_soon(hurry)
-            await self._wait_for_state(partial(is_ready, name))
-            nursery.cancel_scope.cancel()
+    def statuses(self, name: str) -> dict[str, str]:
+        """Map each member that an agent knows to its status: alive, leaving, left or failed."""
+        core = self[name].core
+        if core is None:
+            raise UsageError(f"{name} is a client node: only servers gossip")
+        members = core.serf.members.values()
+        return {one.name.rpartition(".")[0]: one.status.text for one in members}
 
-    async def _start_and_join(self, name: str) -> LiveAgent:
-        agent = await self._start(name, self._gossip_addresses())
-        if not agent.config.server.enabled:
-            await self._wait_ready(name)
-        return agent
+    @property
+    def leader(self) -> str:
+        """The name of the leader that all running servers agree on. Empty if there is none."""
+        rafts = {name: agent.raft for name, agent in self._agents.items()}
+        leaders = {raft.consensus.leader for raft in rafts.values() if raft is not None}
+        if len(leaders) != 1 or None in leaders:
+            return ""
+        leading = (name for name, raft in rafts.items() if raft and raft.consensus.leads)
+        return next(leading, "")
+
+    def token(self, policy: str | None = None) -> str:
+        """Return the token secret for a policy in `acl`, or the management token by default.
+
+        Raises:
+            UsageError: If there is no such token.
+        """
+        return secret_of(self._secrets, policy)
+
+    async def kill(self, name: str) -> None:
+        """Stop an agent without notifying the others, as in a crash."""
+        name = self._resolver.node(name)
+        agent = self[name]
+        agent.stop.request(leave=False, status=1)
+        await self._ended[name].wait()
+
+    async def restart(self, name: str) -> LiveAgent:
+        """Start an agent again, with the same address and data. A running one is killed first.
+
+        Raises:
+            OperationError: If it could not join, or a client node did not become ready.
+        """
+        if (name := self._resolver.node(name)) in self._agents:
+            await self.kill(name)
+        return await self._start_and_join(name)
+
+    async def leave(self, name: str) -> None:
+        """Make an agent leave the cluster gracefully, then stop it.
+
+        Raises:
+            OperationError: If the leave did not complete.
+        """
+        name = self._resolver.node(name)
+        ended = self._ended[name]
+        await self[name].facade.leave()
+        await ended.wait()
+
+    def partition(self, side: str | Sequence[str], against: str = "*") -> None:
+        """Partition an agent, or a list of agents, from all others until `heal`.
+
+        This is `Cluster.partition`, but only for one partition at a time, and only against all
+        other agents. An agent that restarts is blocked only by the rules of the others.
+
+        Raises:
+            UsageError: If the partition is of another kind, an agent is not running, or agents on
+                opposite sides share an IP address (fault rules match by address).
+        """
+        if against != "*":
+            raise UsageError(
+                "local_cluster partitions only against all other agents; "
+                'to put several agents on one side, pass a list: partition(["s1", "s2"])'
+            )
+        if self._is_partitioned:
+            raise UsageError("local_cluster takes one partition at a time; call heal() first")
+        names = [self._resolver.node(name) for name in ([side] if isinstance(side, str) else side)]
+        inside = {self[name].config.bind_addr for name in names}
+        outside = {self[name].config.bind_addr for name in self._agents if name not in names}
+        if inside & outside:
+            raise UsageError(SHARED_ADDRESS)
+        for agent in map(self.__getitem__, self._servers):
+            others = outside if agent.config.bind_addr in inside else inside
+            fault = LinkFault(hosts=tuple(sorted(others)), blocked=True)
+            if others:  # a rule with no hosts would match every host
+                agent.facade.faults.set_fault(_PARTITION, fault)
+        self._is_partitioned = True
+
+    async def heal(self) -> None:
+        """End the partition. To wait for the recovery, call `wait_converged`.
+
+        The servers reconnect at once. Left alone, they would try that only every 30 s. To observe
+        that delay, call `facade.faults.clear_faults()` on each agent instead.
+        """
+        for agent in map(self.__getitem__, self._servers):
+            agent.facade.faults.clear_faults(_PARTITION)
+        self._is_partitioned = False
+        # In the first round, each server learns that it was marked failed, and refutes that. The
+        # second round delivers the refutations, which gossip may not send to failed members.
+        await self._join_first_server()
+        await self._join_first_server()
+
+    async def wait_until(self, condition: Callable[[], bool], timeout: float | None = None) -> None:
+        """Wait until `condition` is true, re-checking it after every event on any agent.
+
+        Raises:
+            OperationError: If it is still false after `timeout` seconds, by default 30.
+        """
+        timeout = READY_TIME if timeout is None else timeout
+        with trio.move_on_after(timeout):
+            while not condition():
+                await self._changed.wait()
+            return
+        raise OperationError(
+            f"the condition was not met within {timeout:g} s", may_have_happened=False
+        )
+
+    async def wait_converged(self, timeout: float | None = None) -> None:
+        """Wait until each running server lists all running servers, and no others, as alive."""
+        await self.wait_until(self._is_converged, timeout)
+
+    def _is_converged(self) -> bool:
+        wanted = set(self._servers)
+        for name in self._servers:
+            statuses = self.statuses(name)
+            if {one for one in statuses if statuses[one] == Status.ALIVE.text} != wanted:
+                return False
+        return True
+
+    def _roles(self) -> dict[str, RaftRoles]:
+        if not (leader := self.leader):
+            return {}
+        return {"global": RaftRoles(leader, [name for name in self._servers if name != leader])}
+
+    @property
+    def _servers(self) -> list[str]:
+        return [name for name, agent in self._agents.items() if agent.core is not None]
 
     async def start_all(self) -> None:
         """Start every server and wait until membership converges.
@@ -102,11 +219,39 @@ class InProcessCluster(ClusterBase[LiveAgent]):
             return
         raise OperationError("cluster membership did not converge", may_have_happened=True)
 
-    async def _reconnect(self) -> None:
-        # In the first round, each server learns that it was marked failed, and refutes that. The
-        # second round delivers the refutations, which gossip may not send to failed members.
-        await self._join_first_server()
-        await self._join_first_server()
+    async def _load_acl(self, policies: Mapping[str, str]) -> None:
+        self._secrets = await load_policies(self[self._servers[0]].facade, policies)
+        secrets = self._secrets.values()
+        await self._wait_for_state(lambda state: all(map(state.token_of_secret, secrets)))
+
+    async def _wait_for_state(self, condition: Callable[[StateStore], bool]) -> None:
+        """Wait until `condition` is true for every server's state store."""
+        agents = self._agents.values()
+        await self.wait_until(lambda: all(condition(one.raft.state) for one in agents if one.raft))
+
+    async def _start_clients(self) -> None:
+        for name, config in self._configs.items():
+            if not config.server.enabled:
+                await self._start_and_join(name)
+
+    async def _wait_ready(self, name: str) -> None:
+        """Wait for a client node to be ready, forcing its first heartbeat to save up to 10 s."""
+
+        async def hurry() -> None:
+            while True:
+                await trio.sleep(_HURRY_INTERVAL)
+                self[name].facade.on_answer()
+
+        async with plain_nursery() as nursery:
+            nursery.start_soon(hurry)
+            await self._wait_for_state(partial(_is_ready, name))
+            nursery.cancel_scope.cancel()
+
+    async def _start_and_join(self, name: str) -> LiveAgent:
+        agent = await self._start(name, self._gossip_addresses())
+        if not agent.config.server.enabled:
+            await self._wait_ready(name)
+        return agent
 
     async def _join_first_server(self) -> None:
         first = self._gossip_addresses()[:1]
@@ -129,60 +274,6 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         # Keep the bound ports, so that a restart reuses the same address.
         self._configs[name] = agent.config
         return agent
-
-    async def kill(self, name: str) -> None:
-        """Stop an agent without notifying the others, as in a crash."""
-        name = self._resolver.node(name)
-        agent = self[name]
-        agent.stop.request(leave=False, status=1)
-        await self._ended[name].wait()
-
-    async def leave(self, name: str) -> None:
-        """Make an agent leave the cluster gracefully, then stop it.
-
-        Raises:
-            OperationError: If the leave did not complete.
-        """
-        name = self._resolver.node(name)
-        ended = self._ended[name]
-        await self[name].facade.leave()
-        await ended.wait()
-
-    async def wait_until(self, condition: Callable[[], bool], timeout: float | None = None) -> None:
-        """Wait until `condition` is true, re-checking it after every event on any agent.
-
-        Raises:
-            OperationError: If it is still false after `timeout` seconds, by default 30.
-        """
-        timeout = READY_TIME if timeout is None else timeout
-        with trio.move_on_after(timeout):
-            while not condition():
-                await self.wait_changed()
-            return
-        raise OperationError(
-            f"the condition was not met within {timeout:g} s", may_have_happened=False
-        )
-
-    async def wait_changed(self) -> None:
-        """Wait for the next event on any agent."""
-        await self._changed.wait()
-
-    @contextmanager
-    def waiting(self, timeout: float | None) -> Iterator[Callable[[], Awaitable[None]]]:
-        limit = READY_TIME if timeout is None else timeout
-        deadline = time.monotonic() + limit
-
-        async def wait() -> None:
-            if time.monotonic() >= deadline:
-                text = f"the condition was not met within {limit:g} s"
-                raise OperationError(text, may_have_happened=False)
-            with trio.move_on_after(_POLL_INTERVAL):
-                await self.wait_changed()
-
-        yield wait
-
-    async def _call[T](self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
-        return await work(self[name].facade)
 
     async def _run(
         self, name: str, config: AgentConfig, *, task_status: trio.TaskStatus[LiveAgent]
@@ -207,140 +298,37 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         self._changed = trio.Event()
 
 
+def _is_ready(name: str, state: StateStore) -> bool:
+    """Return whether a server's state has a client node as ready."""
+    return any((node.name, node.status) == (name, READY) for node in state.nodes())
+
+
 @asynccontextmanager
 async def local_cluster(
-    count: int = 3,
-    *,
-    profile: str = "local",
-    scale: float = 1.0,
-    elects: bool = True,
-    config: Callable[[AgentConfig], AgentConfig] | None = None,
-    clients: int = 0,
-    fake_jobs: bool = False,
-    acl: Mapping[str, str] | None = None,
-    raft_protocol: int = 3,
-    on: Literal["live", "sim"] = "live",
-) -> AsyncIterator[InProcessCluster | InProcessSimulation]:
+    count: int = 3, **keywords: Unpack[Keywords]
+) -> AsyncIterator[InProcessCluster]:
     """Start a cluster, wait for it to converge, and keep it running in an `async with` block.
 
-    Args:
-        count: Number of servers, 1 to 250.
-        profile: The gossip timing profile. With `nomad`, the leader also removes dead servers.
-        scale: Multiplier for every duration in the profile; 0.2 detects failures within 1 s.
-        elects: Whether the servers elect a leader, which takes just over a second.
-        config: A function that adjusts each agent's configuration before it starts.
-        clients: Number of client nodes. They are ready when the block is entered.
-        fake_jobs: Whether servers accept jobs and simulate them on the client nodes.
-        acl: Enables ACLs with these policies (name to rules). Each gets a token; see `token`.
-        raft_protocol: Raft protocol version, 2 or 3. The autopilot health endpoint needs 3.
-        on: `sim` simulates up to 10,000 nodes, and skips ahead in each wait. Their HTTP ports are
-            real. It takes neither `config` nor `fake_jobs`.
+    Its arguments are the attributes of `Options`.
 
     Raises:
         UsageError: If the settings are invalid.
         OperationError: If cluster membership did not converge.
     """
-    if on not in ("live", "sim"):
-        raise UsageError(f"on must be 'live' or 'sim', got {on!r}")
-    limit = SIMULATED_NODES_MAX if capabilities(on).is_simulated else NODES_MAX
-    if not 1 <= count <= limit:
-        raise UsageError(f"count must be between 1 and {limit}, got {count}")
-    if not 0 <= clients <= limit - count:
-        raise UsageError(f"clients must be between 0 and {limit - count}, got {clients}")
-    if not elects and (clients or fake_jobs or acl is not None):
-        raise UsageError("client nodes, fake jobs and ACLs require elects=True")
-    if raft_protocol not in (2, 3):
-        raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
-    check_policies(acl or {})
-    if capabilities(on).is_simulated:
-        if config or fake_jobs:
-            raise UsageError('config and fake_jobs require on="live"')
-        _check_voters(count if elects else 0)
-        spec = ClusterSpec(
-            count,
-            profile,
-            _free_base(),
-            clients=clients,
-            raft_protocol=raft_protocol,
-            awaits_leader=elects,
-        )
-        async with simulated_cluster(spec, scale, acl) as simulated:
-            yield simulated
-        return
-    places = plan_places(_free_base(), count + clients, Ports(0, 0, 0))
+    options = Options(count, **keywords)
+    options.check()
     with TemporaryDirectory(prefix="swimnomad-") as directory:
-        configs = [
-            AgentConfig(
-                name=f"s{number}",
-                bind_addr=place.host,
-                ports=place.ports,
-                # A restarted server must remember its Raft vote.
-                data_dir=str(Path(directory, f"s{number}")) if elects else "",
-                server=ServerConfig(
-                    enabled=True,
-                    bootstrap_expect=count if elects else 0,
-                    fake_jobs=fake_jobs,
-                    raft_protocol=raft_protocol,
-                ),
-                acl=AclConfig(enabled=acl is not None),
-                gossip=GossipConfig(profile=profile, scale=scale, allow_faults=True),
-                foreign={
-                    "autopilot.cleanup_dead_servers": removes_dead_servers(profile),
-                    **(_QUICK_HEARTBEATS if clients else {}),
-                },
-            )
-            for number, place in enumerate(places[:count], start=1)
-        ]
-        configs += [
-            AgentConfig(
-                name=f"c{number}",
-                bind_addr=place.host,
-                ports=place.ports,
-                data_dir=str(Path(directory, f"c{number}")),
-                client=ClientConfig(enabled=True),
-                acl=AclConfig(enabled=acl is not None),
-            )
-            for number, place in enumerate(places[count:], start=1)
-        ]
-        configs = [config(one) if config else one for one in configs]
-        _check_voters(configs[0].server.bootstrap_expect)
+        configs = options.configs(Path(directory))
         async with plain_nursery() as nursery:
             cluster = InProcessCluster(configs, nursery)
             await cluster.start_all()
-            if elects:
+            if options.elects:
                 await cluster.wait_until(lambda: bool(cluster.leader))
-            if acl is not None:
-                await cluster._load_acl(acl)
+            if options.acl is not None:
+                await cluster._load_acl(options.acl)
             await cluster._start_clients()
             try:
                 yield cluster
             finally:
                 for name in cluster.names:
                     cluster[name].stop.request(leave=False, status=0)
-
-
-def _check_voters(count: int) -> None:
-    if count > SERVERS_MAX:
-        text = f"at most {SERVERS_MAX} servers can elect a leader, got {count}"
-        raise UsageError(f"{text}; pass elects=False")
-
-
-def _free_base() -> str:
-    """Return a random loopback address at the start of a free range.
-
-    Ports are ephemeral, so a shared address is harmless. Distinct addresses keep fault rules, which
-    match by host, from affecting other clusters.
-    """
-    rng = random.Random()
-    return loopback_base(f"127.{rng.randrange(64, 100)}.{rng.randrange(256)}.1")
-
-
-def check_policies(policies: Mapping[str, str]) -> None:
-    """Validate a mapping of policy names to rules before any agent starts.
-
-    Raises:
-        UsageError: If a policy is invalid.
-    """
-    for name, rules in policies.items():
-        if problem := policy_problem(Policy(name=name, rules=rules)) or rules_problem(rules):
-            raise UsageError(f"policy {name!r}: {problem}")

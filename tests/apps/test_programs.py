@@ -101,7 +101,7 @@ def test_command_gets_its_arguments_and_environment(command):
         ({"program": {"command": "python src/x.py"}}, r"as a list: \[python, src/x.py\]"),
         (
             {"programs": {"own": {"command": [sys.executable, "x"]}}, "kind": {"own": "node-1"}},
-            "every node runs a command or none",
+            "every member runs a command or none",
         ),
         (
             {"program": {"command": [sys.executable, "x"], "members": {"command": ["ls"]}}},

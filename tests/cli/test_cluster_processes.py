@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import psutil
 import pytest
 
@@ -68,6 +69,15 @@ def cluster(
 def test_up_returns_only_once_there_is_a_leader(cluster: Commands) -> None:
     cluster.done("up -n 3 --profile lan --base 127.0.121.101 --detach")
     assert len(json.loads(cluster.done("status --json"))["leaders"]) == 1
+
+
+@pytest.mark.real_clock
+@pytest.mark.parametrize(("on", "base"), [("live", "127.0.121.111"), ("sim", "127.0.121.121")])
+def test_profile_of_nomad_removes_dead_servers(cluster: Commands, on: str, base: str) -> None:
+    cluster.done(f"up -n 1 --on {on} --profile nomad --base {base} --detach")
+    url = f"http://{base}:4646/v1/operator/autopilot/configuration"
+    assert httpx.get(url, trust_env=False).json()["CleanupDeadServers"]
+    cluster.done("down")
 
 
 @pytest.mark.real_clock

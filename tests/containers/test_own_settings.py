@@ -40,6 +40,15 @@ curl -fsS --cacert tls/nomad-agent-ca.pem --cert $own.pem --key $own-key.pem \
 python -c 'from swimnomad import Cluster
 with Cluster(attach=".") as cluster: print(*cluster.nodes)'
 """
+API_FAULTS = """
+import subprocess
+from swimnomad import Cluster
+from tests.features.test_api_faults import check_each_effect
+with Cluster(attach=".") as cluster:
+    check_each_effect(cluster)
+    cluster.api_fault(status=500)
+    subprocess.run("docker compose exec s1 python3 /usr/local/bin/healthy".split(), check=True)
+"""
 
 
 def append_settings(project, text):
@@ -133,3 +142,24 @@ def test_defaults_of_nomad_remove_a_killed_server(tmp_path):
         project.shell("SWIMNOMAD_DEFAULTS=nomad docker compose up -d --wait")
         project.shell("docker compose kill s3")
         wait_for("s3 is listed as left", lambda: status() == "left", 180)
+
+
+def test_attach_refuses_a_member_that_is_listed_as_failed_and_does_not_respond_yet(tmp_path):
+    def is_failed():
+        members = call("s1", "agent/members")["Members"]
+        return {one["Name"]: one["Status"] for one in members}["s3.global"] == "failed"
+
+    attach = """python -c 'from swimnomad import Cluster; Cluster(attach=".")' 2>&1 || true"""
+    with shipped_cluster(tmp_path, "three") as project:
+        project.shell("docker compose up -d --wait")
+        # The container keeps running, as it does while its agent starts on a busy machine.
+        project.shell("docker compose exec s3 sh -c 'kill -STOP $(cat /proc/1/task/1/children)'")
+        wait_for("s3 is listed as failed", is_failed, 120)
+        assert "cannot read the member list of s3" in project.shell(attach)
+
+
+def test_api_faults_apply_to_an_attached_cluster_but_not_to_its_health_checks(tmp_path):
+    with shipped_cluster(tmp_path, "three") as project:
+        project.shell("docker compose up -d --wait")
+        project.shell(f"PYTHONPATH={ROOT} python -c '{API_FAULTS}'")
+        assert call("s1", "status/leader")

@@ -43,6 +43,10 @@ FILES = {
     "servers.yaml": "cluster: {raft: true}\nsteps: [kill: node-1]",
     "clients.yaml": "cluster: {product: nomad, clients: 2}\nsteps: [kill: node-1]",
     "api.yaml": "steps: [run: ls]",
+    "tool_nodes.yaml": (
+        "cluster: {raft: true, programs: {own: {command: [python]}}, kind: {own: [node-5]}}\n"
+        "steps: [kill: node-1]"
+    ),
     "extensions.yaml": "modules: own.py\nsteps: [kill: node-1]",
     "own.py": "from swimnomad import check",
     "apps.yaml": "cluster: {program: serf}\nsteps: [kill: node-1]",
@@ -55,6 +59,7 @@ PARTS = {
     "apps": feature("apps", "apps.yaml"),
     "drills": feature("drills", "drill"),
     "api": feature("api", "api.yaml", "steps[0].run: unknown step"),
+    "tool_nodes": feature("tool_nodes", "tool_nodes.yaml"),
     "extensions": Part(
         ("features/extensions",),
         "scenario/spec/features.py",

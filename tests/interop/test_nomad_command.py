@@ -15,7 +15,7 @@ from contextlib import contextmanager
 import msgspec
 import pytest
 
-from swimnomad.testing.threaded import running_cluster
+from swimnomad.testing import running_cluster
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("nomad")]
 
@@ -130,6 +130,7 @@ def test_server_and_operator_commands(tmp_path, on):
         nomad("operator metrics -format prometheus", "# TYPE nomad_")
         nomad("operator api /v1/regions", r'\["global"\]')
         nomad("operator snapshot save state.snap", "State file written")
+        nomad("operator snapshot inspect state.snap", "Total")
         nomad("operator snapshot restore state.snap", "Snapshot Restored")
         nomad("system gc", r"\A\Z")
         nomad("system reconcile summaries", r"\A\Z")

@@ -11,7 +11,7 @@ import trio
 from swimnomad.live.agent.agent import open_agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, ServerConfig
-from swimnomad.testing import local_cluster
+from swimnomad.testing import local_cluster, running_cluster
 from tests.interop.browser import PHONE, open_tab
 from tests.live.ipc.ipc_client import config
 from tests.live.rpc_clusters import server_config
@@ -172,12 +172,10 @@ async def test_cross_site_page_cannot_write(
 
 async def test_ui_of_a_simulated_node_without_raft_lists_its_members(tmp_path):
     with trio.fail_after(LIMIT):
-        async with (
-            local_cluster(3, on="sim", elects=False) as cluster,
-            open_tab(f"{cluster['s1'].http_url}/", tmp_path) as tab,
-        ):
-            await tab.until_shown("only gossips")
-            await tab.until(STATUS % ("s3", "alive"))
+        with running_cluster(3, on="sim", elects=False) as cluster:
+            async with open_tab(f"{cluster.http_url()}/", tmp_path) as tab:
+                await tab.until_shown("only gossips")
+                await tab.until(STATUS % ("s3", "alive"))
 
 
 async def test_page_of_another_site_reads_nothing(tmp_path):

@@ -73,7 +73,7 @@ def test_every_call_gets_a_response():
             )
             for name in ("s1", "c1")
         )
-        node, config = client.nodes.get_nodes()[0]["ID"], cluster.in_loop["s1"].config
+        node, (member,) = client.nodes.get_nodes()[0]["ID"], cluster.members("s1")
         token = client.acl.create_token({"Type": "management"})
         policy = {"Name": token["AccessorID"], "Rules": ""}
         usual = {
@@ -89,8 +89,8 @@ def test_every_call_gets_a_response():
         special = {
             "acl.": {"id_": token["AccessorID"], "token": token, "policy": policy},
             "acl.create_token": {"token": {"Type": "management"}},
-            "agent.join": {"addresses": str(config.advertised("serf"))},
-            "agent.update": {"addresses": str(config.advertised("rpc"))},
+            "agent.join": {"addresses": member.address},
+            "agent.update": {"addresses": f"{member.tags['rpc_addr']}:{member.tags['port']}"},
             "job.": {"id_": "web"},
             "namespace.": {"id_": "default"},
             "node.": {"id_": node},

@@ -86,6 +86,7 @@ FAULT_LABELS = {
     "starve: {target: NODE, delay: 1ms}": "starved",
     "skew: {target: NODE, rate: 1.1}": "clock skew",
     "disk: {target: NODE, crash: lose}": "disk fault",
+    "api-fault: {target: NODE, status: 500}": "API fault",
     "conflict: NODE": "name conflict",
     "pause: NODE": "paused",
     "kill: NODE": "killed",
@@ -98,7 +99,7 @@ FAULT_LABELS = {
 }
 NOT_FAULTS = {"start", "join", "restart", "resume", "heal", "event", "query", "key-rotate", "tags"}
 NOT_FAULTS |= {"write", "repeat", "rolling", "rollout", "churn", "replace", "await-raft", "recover"}
-NOT_FAULTS |= {"broadcast"}
+NOT_FAULTS |= {"broadcast", "run"}
 """Steps that do not inject a fault directly."""
 RELEASED = Path(__file__).parents[1] / "released" / "2" / "record.jsonl.gz"
 EVIL = '</script><img src="x" onerror="document.title = 1">'
@@ -230,7 +231,7 @@ async def test_every_fault_is_drawn_on_its_nodes_lane(tmp_path: Path) -> None:
     assert {step.partition(":")[0] for step in FAULT_LABELS} == STEPS.keys() - NOT_FAULTS
     nodes = {step: f"node-{number}" for number, step in enumerate(FAULT_LABELS, 1)}
     steps = "".join(f"  - {step.replace('NODE', node)}\n" for step, node in nodes.items())
-    text = f"cluster: {{nodes: 23, raft: true}}\nduration: 9s\nexpect: [leader: ]\nsteps:\n{steps}"
+    text = f"cluster: {{nodes: 24, raft: true}}\nduration: 9s\nexpect: [leader: ]\nsteps:\n{steps}"
     record = record_of("faults", tmp_path, text)
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
@@ -238,6 +239,19 @@ async def test_every_fault_is_drawn_on_its_nodes_lane(tmp_path: Path) -> None:
             lanes = await tab.evaluate(LANES)
             for step, node in nodes.items():
                 assert FAULT_LABELS[step] in lanes[node], step
+            assert not tab.complaints
+
+
+@pytest.mark.usefixtures("python_with_httpx")
+async def test_tool_is_no_observer_and_no_member(tmp_path: Path) -> None:
+    scenario = load_scenario(SCENARIOS.parent / "examples" / "watcher" / "as-a-node.yaml")
+    record = tmp_path / "tool.jsonl"
+    run_scenario(scenario, 1, RunOptions(allow_commands=True, watched_by=Recorder(record)))
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser") as tab:
+            await open_page_of(tab, record)
+            names = "[...document.querySelectorAll('#sees svg text')].map((one) => one.textContent)"
+            assert await tab.evaluate(names) == ["s1", "s2", "s3"] * 2
             assert not tab.complaints
 
 

@@ -128,7 +128,7 @@ def test_diagnose_works(machine, scenario):
 @pytest.mark.live
 @pytest.mark.real_clock
 def test_probe_and_diagnose_read_a_running_cluster(machine, monkeypatch):
-    monkeypatch.setattr("swimnomad.testing.cluster.loopback_base", lambda _: "127.0.0.1")
+    monkeypatch.setattr("swimnomad.testing.options.loopback_base", lambda _: "127.0.0.1")
     with running_cluster(1) as cluster:
         url = cluster.http_url()
         (member,) = httpx.get(f"{url}/v1/agent/members", trust_env=False).json()["Members"]

@@ -3,7 +3,7 @@
 import pytest
 
 from swimnomad.base.latency import Latency
-from swimnomad.features.api.steps import RunStep
+from swimnomad.features.api.steps import ApiFaultStep, RunStep
 from swimnomad.features.servers.steps import (
     AwaitRaftStep,
     DiskStep,
@@ -114,6 +114,10 @@ STEP_TEXTS = {
         "repeat 2 times: kill",
     ),
     "rolling": (RollingStep((TimedStep(KillStep(A)),)), "roll through a, 1 at a time: kill"),
+    "api-fault": (
+        ApiFaultStep(delay=2.0, status=503, rate=0.5, path="/v1/agent"),
+        "disturb 50% of the requests for /v1/agent to a (delay of 2 s, status 503)",
+    ),
     "run": (RunStep("./check.sh  1"), "run `./check.sh 1`"),
     "rollout": (RolloutStep(A), "restart a in a rollout, 1 at a time"),
 }

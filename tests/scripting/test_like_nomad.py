@@ -67,3 +67,26 @@ def test_fixture_removes_dead_servers_with_the_profile_of_nomad(on, profile):
     with running_cluster(1, profile=profile, on=on) as cluster:
         url = f"{cluster.http_url()}{AUTOPILOT}/configuration"
         assert httpx.get(url, trust_env=False).json()["CleanupDeadServers"] == (profile == "nomad")
+
+
+def test_new_leader_reports_no_health_at_first_if_a_server_is_silent():
+    with Cluster(3, raft=True) as cluster:
+        (node,) = cluster.kill("leader").nodes
+        cluster.run(until=checks.leader())
+        api = cluster.http("leader")
+        reply = api.get(f"{AUTOPILOT}/health")
+        assert (reply.status_code, reply.json()["Servers"]) == (429, None)
+        cluster.run("3.5s")
+        servers = api.get(f"{AUTOPILOT}/health").json()["Servers"]
+        assert [one["Name"] for one in servers if not one["Healthy"]] == [f"{node}.global"]
+
+
+def test_crashed_server_that_is_forced_out_is_healthy_until_it_has_left():
+    with Cluster(3, raft=True, profile="nomad") as cluster:
+        cluster.run("5s")
+        (node,) = cluster.kill("follower").nodes
+        cluster.force_leave(node)
+        cluster.run("10s")
+        assert {one.name: one.status for one in cluster.members("leader")}[node] == "leaving"
+        servers = cluster.http("leader").get(f"{AUTOPILOT}/health").raise_for_status().json()
+        assert [one["SerfStatus"] for one in servers["Servers"]] == ["alive"] * 3

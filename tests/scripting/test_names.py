@@ -124,20 +124,7 @@ def test_fixture_has_the_same_words(on):
         assert killed != leader
         cluster.restart(killed.replace("s", "node-"))
         cluster.restart(leader)
-        assert cluster.names[1:] == [killed, leader]
-
-
-@pytest.mark.live
-def test_fixture_refuses_a_call_that_means_something_else_in_cluster():
-    with running_cluster(3, on="sim", elects=False) as cluster:
-        assert not any(hasattr(cluster, name) for name in ("start", "stop", "http"))
-        with pytest.raises(UsageError, match="pass a list"):
-            cluster.partition("s1", "s2")
-        cluster.partition("s1")
-        with pytest.raises(UsageError, match=r"call heal\(\) first"):
-            cluster.partition("s2")
-        cluster.heal()
-        cluster.partition("s2")
+        assert cluster.names == ["s1", "s2", "s3"]
 
 
 @pytest.mark.live

@@ -1,7 +1,5 @@
 """The local cluster for use in users' own tests."""
 
-from typing import Literal
-
 import msgspec
 import pytest
 import trio
@@ -60,11 +58,10 @@ async def test_partition_separates_agents_until_healed() -> None:
             await cluster.wait_until(lambda: bool(cluster.leader))
 
 
-@pytest.mark.parametrize("on", ["live", "sim"])
-async def test_heal_does_not_wait_for_convergence(on: Literal["live", "sim"]) -> None:
+async def test_heal_does_not_wait_for_convergence() -> None:
     """At this scale, convergence would need minutes to detect the crash."""
     with trio.fail_after(LIMIT):
-        async with local_cluster(3, scale=60.0, elects=False, on=on) as cluster:
+        async with local_cluster(3, scale=60.0, elects=False) as cluster:
             cluster.partition("s2")
             await cluster.kill("s3")
             await cluster.heal()

@@ -2,15 +2,18 @@
 
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import httpx
 import nomad
 import pytest
 import trio
+from msgspec.structs import replace
 
+from swimnomad import Cluster, checks
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.testing import running_cluster
+from swimnomad.testing import fleet, running_cluster
 
 pytestmark = [pytest.mark.live, pytest.mark.usefixtures("steady_threads")]
 
@@ -61,7 +64,7 @@ def test_errors_are_descriptive() -> None:
             cluster.http_url("s7")
         with pytest.raises(OperationError, match="was not met"):
             cluster.wait_until(lambda: False, 0.1)
-    with pytest.raises(UsageError, match="the cluster has shut down"):
+    with pytest.raises(UsageError, match="the cluster was closed"):
         cluster.kill("s1")
     with pytest.raises(UsageError, match="between 1 and 250, got 0"), running_cluster(0):
         pytest.fail("the cluster started")
@@ -114,5 +117,74 @@ def test_raft_protocol_3_enables_the_autopilot_health_endpoint() -> None:
 async def test_blocking_cluster_in_a_trio_test_names_local_cluster() -> None:
     with running_cluster(1, elects=False) as cluster:
         with pytest.raises(UsageError, match=r"use `async with swimnomad\.testing\.local_cluster"):
-            cluster.http_url()
+            cluster.wait_until(lambda: True)
         assert await trio.to_thread.run_sync(cluster.statuses) == {"s1": "alive"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("on", ["live", "sim"])
+def test_fixture_has_the_faults_the_clock_and_the_report_of_a_cluster(on, tmp_path):
+    with running_cluster(3, scale=0.2, elects=False, on=on) as cluster:
+        assert isinstance(cluster, Cluster)
+        start = cluster.now
+        cluster.pause("s3")
+        with pytest.raises(httpx.ReadTimeout):
+            httpx.get(f"{cluster.http_url('s3')}/v1/agent/members", timeout=0.2, trust_env=False)
+        cluster.expect(checks.detected(), within="60s")
+        assert cluster.statuses("s1")["s3"] == "failed"
+        assert cluster.now > start + 0.2
+        cluster.resume("s3")
+        cluster.latency("20ms")
+        cluster.start("s4")
+        cluster.wait_converged(60)
+        assert set(cluster.statuses("s4").values()) == {"alive"}
+        assert httpx.get(f"{cluster.http_url('s4')}/v1/regions", trust_env=False).is_success
+        assert "s4" in cluster.logs()["s1"]
+    cluster.report(tmp_path / "report.html")
+    assert (tmp_path / "report.html").stat().st_size > 10_000
+    assert "paused s3" in " ".join(cluster.result().summary)
+
+
+def test_simulated_waits_skip_ahead_on_the_clock_that_a_tool_reads():
+    with running_cluster(1, elects=False, on="sim") as cluster:
+        ticks = []
+        cluster.wait_until(lambda: ticks.append(cluster.now) or ticks[-1] > ticks[0] + 300)
+        assert max(later - earlier for earlier, later in pairwise(ticks)) < 10
+
+
+@pytest.mark.slow
+def test_agents_are_observed_although_their_config_enforces_acls():
+    def with_acls(config):
+        return replace(config, acl=replace(config.acl, enabled=True))
+
+    with running_cluster(1, config=with_acls) as cluster:
+        assert cluster.statuses() == {"s1": "alive"}
+        with httpx.Client(base_url=cluster.http_url(), trust_env=False) as client:
+            assert client.get("/v1/agent/members").status_code == 403
+            assert client.post("/v1/acl/bootstrap").is_success
+
+
+@pytest.mark.parametrize("on", ["live", "sim"])
+def test_agent_that_leaves_through_its_api_takes_no_faults_and_can_restart(on):
+    with running_cluster(3, on=on, scale=0.2) as cluster:
+        httpx.put(f"{cluster.http_url('s3')}/v1/swimnomad/leave", timeout=30).raise_for_status()
+        cluster.wait_until(lambda: cluster.names == ["s1", "s2"])
+        assert cluster.nodes["s3"] == "left"
+        cluster.partition("s1")
+        cluster.heal()
+        cluster.restart("s3")
+        cluster.wait_until(lambda: cluster.statuses("s1")["s3"] == "alive")
+
+
+def test_agent_without_a_thread_refuses_pauses_and_takes_other_steps(monkeypatch):
+    monkeypatch.setattr(fleet, "THREADS_MAX", 1)
+    with running_cluster(2, elects=False, scale=0.2) as cluster:
+        for step in (cluster.pause, cluster.starve):
+            with pytest.raises(UsageError, match="agents can be paused, got s2"):
+                step("s2")
+            assert cluster.nodes["s2"] == "running"
+        cluster.kill("s2")
+        cluster.restart("s2")
+        cluster.wait_converged()
+        cluster.leave("s2")
+        cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "left")

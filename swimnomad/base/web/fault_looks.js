@@ -19,4 +19,5 @@ export const FAULTS = new Map([
   ["disk", { label: "disk fault", look: "host" }],
   ["transfer-leadership", { label: "asked to lead", look: "host", isInstant: true }],
   ["remove-peer", { label: "removed from Raft", look: "host", isInstant: true }],
+  ["api-fault", { label: "API fault", look: "host" }],
 ]);

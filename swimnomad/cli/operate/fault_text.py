@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from swimnomad.base.faults import Burst, LinkFault
 from swimnomad.base.latency import Latency
+from swimnomad.scenario.spec.api_fault_text import effects_text, requests_text
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share
 
 HOSTS_SHOWN = 3
@@ -24,6 +25,8 @@ def hosts_of(fault: LinkFault) -> str:
 
 
 def _effects(fault: LinkFault) -> Iterator[str]:
+    if fault.api:
+        yield f"HTTP API, {requests_text(fault.api)}: {effects_text(fault.api)}"
     if fault.blocked:
         yield "blocked"
     if fault.held:

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import cast
 
 from swimnomad.scenario.running.overseer import Overseer
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import Backend
+lazy from swimnomad.features.api.on_sim import api_of
 lazy from swimnomad.features.api.sim.ports import CommandPorts
 lazy from swimnomad.scenario.backends.sim.backend import SimBackend
 
@@ -22,7 +22,7 @@ class Commands(Overseer):
         if not isinstance(run.backend, SimBackend):
             yield None
             return
-        self._ports = self._ports or CommandPorts(cast("Run[SimBackend]", run))
+        self._ports = self._ports or CommandPorts(api_of(run.backend))
         with self._ports.in_use():
             yield self._ports
 

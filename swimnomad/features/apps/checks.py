@@ -35,6 +35,7 @@ class FinishedCheck(CheckKind, tag="finished"):
     IS_FINAL: ClassVar[bool] = True
     READS: ClassVar = ()
     SHORT: ClassVar[str] = "of"
+    HITS_CLIENTS: ClassVar[bool] = True
     NEEDS_LISTS: ClassVar[bool] = False
     FOLLOWS_FAULTS: ClassVar[bool] = True
     of: Targets = ("*",)
@@ -89,7 +90,7 @@ class FinishedCheck(CheckKind, tag="finished"):
             return f"{names} had already finished"
         states = {"running": "is still running", "paused": "is paused"}
         return "; ".join(
-            f"{name} {states.get(facts.nodes.lives[name], 'was stopped by a step')}"
+            f"{name} {states.get(facts.nodes.processes[name], 'was stopped by a step')}"
             + self._output_of(name)
             for name in self._nodes
             if name not in facts.of(Applications).finished

@@ -19,7 +19,8 @@ from swimnomad.sim.cluster import GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.traffic import Traffic
 lazy from swimnomad.features.apps.processes.application import Application
 lazy from swimnomad.features.apps.processes.choice import application_of
-lazy from swimnomad.features.apps.processes.cluster import AppCluster, AppOutputs
+lazy from swimnomad.features.apps.processes.cluster import AppCluster
+lazy from swimnomad.features.apps.processes.hosting import AppOutputs, Processes
 lazy from swimnomad.scenario.backends.shared.quiet_period import ObservedGossip, OwnCode
 lazy from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 lazy from swimnomad.scenario.backends.sim.watch import SimWatch
@@ -29,35 +30,64 @@ START_UP_MAX = 1.0
 _TLS_RECORD = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 
 
-class AppBackend(SimBackend):
-    """Runs a function or a command on each node, which starts and stops its own member.
+class ProcessBackend(SimBackend):
+    """Base class for the backends on which some nodes run the user's code; see `HasProcesses`."""
 
-    Attributes:
-        app: The processes of the user's code. Set it before `open` if they outlive the run.
-    """
-
-    cluster: AppCluster
     app: Application | None = None
+    processes: Processes
 
     @classmethod
     def is_needed(cls, cluster: ScenarioCluster) -> bool:
-        return cluster.runs_own_code
+        return False
 
     @cached_property
     def _app_traffic(self) -> Traffic:
         return Traffic()
 
-    def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
-        self.app = self.app or application_of(cluster)
+    def _application(self) -> Application:
+        self.app = self.app or application_of(self.spec)
+        return self.app
+
+    def _outputs(self) -> AppOutputs:
         on_effect = partial(_trace_effect, self._trace) if self._trace else None
-        nodes = AppCluster(
+        return AppOutputs(self._app_traffic, self._logs, on_effect)
+
+    def _make_watch(self) -> SimWatch:
+        sockets = SocketMessages(self.facts.faults)
+        self.stream.listen(ViewChanged, sockets.observe)
+        return SimWatch(
+            self.world, self.stream, self._names, self._app_traffic, sockets, self.queues
+        )
+
+    async def close(self) -> None:
+        await super().close()
+        if self.app is not None:
+            self.app.close()
+
+    def report_counters(self) -> None:
+        super().report_counters()
+        sent = self._app_traffic
+        self.stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
+
+
+class AppBackend(ProcessBackend):
+    """Runs a function or a command on each node, which starts and stops its own member."""
+
+    cluster: AppCluster
+
+    @classmethod
+    def is_needed(cls, cluster: ScenarioCluster) -> bool:
+        return cluster.runs_own_code
+
+    def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
+        self.processes = nodes = AppCluster(
             self.world,
             self._core_factory,
-            self.app,
+            self._application(),
             self.cores.program_of,
             self.stream,
             self._names,
-            AppOutputs(self._app_traffic, self._logs, on_effect),
+            self._outputs(),
         )
         nodes.add_hosts(cluster.node_regions.items())
         return nodes
@@ -67,13 +97,6 @@ class AppBackend(SimBackend):
         if spec.serf is not None and bound_of(core.serf.config, 1) != self.spec.bound(1):
             self.stream.emit(AppTimingsSet(self.now))
         return core
-
-    def _make_watch(self) -> SimWatch:
-        sockets = SocketMessages(self.facts.faults)
-        self.stream.listen(ViewChanged, sockets.observe)
-        return SimWatch(
-            self.world, self.stream, self._names, self._app_traffic, sockets, self.queues
-        )
 
     def _add_parts(self, cluster: ScenarioCluster) -> None:
         super()._add_parts(cluster)
@@ -87,18 +110,13 @@ class AppBackend(SimBackend):
     async def _boot_nodes(self, cluster: ScenarioCluster) -> None:
         """Boot the nodes in turn, whatever `start` says, and the test programs last."""
         regions = cluster.node_regions
-        names = sorted(regions, key=self.facts.nodes.tests.__contains__)
+        names = sorted(regions, key=self.facts.nodes.tools.__contains__)
         await self._boot_in_turn({name: regions[name] for name in names})
 
     async def _wait_for_boot(self, name: str) -> None:
         await super()._wait_for_boot(name)
         if self.spec.runs_commands:  # As on hosts, the next node finds this one ready.
             await run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
-
-    async def close(self) -> None:
-        await super().close()
-        if self.app is not None:
-            self.app.close()
 
     def _rename(self, name: str, member_name: str) -> None:
         """Do nothing, because a member gets its name when the user's code starts it."""
@@ -114,11 +132,6 @@ class AppBackend(SimBackend):
 
     def api_name_of(self, name: str) -> str:
         return name if self.spec.has_own_protocol else super().api_name_of(name)
-
-    def report_counters(self) -> None:
-        super().report_counters()
-        sent = self._app_traffic
-        self.stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
 
 
 def _trace_effect(trace: Trace, time: float, node: str, effect: Value) -> None:

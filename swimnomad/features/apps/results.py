@@ -102,7 +102,7 @@ def _traffic(run: ObservedRun) -> Clauses:
     """Describe an application that has no membership to report on."""
     if (app_bytes := run.result.of(AppFigures).app_bytes) is not None:
         yield Topic.TRAFFIC, f"the nodes sent each other {app_bytes:,} bytes"
-    elif not run.facts.nodes.tests:
+    elif not run.facts.nodes.tools:
         exits = run.facts.of(Applications).exits
         who = f"{plural(len(exits), 'program')} exited" if exits else "no program exited by itself"
         yield Topic.TRAFFIC, f"{who}; nothing else was observed"

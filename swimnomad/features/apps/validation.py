@@ -114,8 +114,9 @@ def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> P
         yield Problem(key, f"expected at most {LOCAL_NODES_MAX} nodes with a program, got {nodes}")
     elif cluster.runs_function:
         yield Problem(key, "cannot be combined with `app`")
-    elif not all(one.command for one in cluster.node_programs.values()):
-        yield Problem(key, f"on {on}, either every node runs a command or none; use --on hosts")
+    elif _mixes_members(cluster):
+        text = f"on {on}, either every member runs a command or none; use --on hosts"
+        yield Problem(key, f"{text}. A tool that only uses the agents' API needs `raft: true`")
     elif program.members.command or (program.leader and cluster.raft):
         what = "members.command" if program.members.command else "leader"
         yield Problem(key, f"`{what}` is not supported on {on}; use --on hosts")
@@ -126,6 +127,13 @@ def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> P
             parse_command(words, program.env.get("PATH"))
         except UsageError as error:
             yield Problem(key, str(error))
+
+
+def _mixes_members(cluster: ScenarioCluster) -> bool:
+    """Return whether a command would have to gossip with swimnomad's agents."""
+    if cluster.tool_nodes and not cluster.runs_commands:
+        return False
+    return not all(program.command for program in cluster.node_programs.values())
 
 
 def program_problems(cluster: ScenarioCluster, on: str) -> Problems:
@@ -147,10 +155,10 @@ def _kinds(cluster: ScenarioCluster, on: str) -> Problems:
     for program, targets in cluster.kind.items():
         key = f"cluster.kind.{program}"
         for target in targets:
-            yield from name_problems(cluster, program, key, on)
             names = matching(target, places, places)
             if not names:
                 yield Problem(key, f"{target!r} matches no node; expected node names or globs")
+            yield from name_problems(cluster, program, key, on)
             for name in names:
                 if (other := taken.setdefault(name, program)) != program:
                     yield Problem(key, f"{name} already runs {other}")

@@ -20,7 +20,7 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
     max: int = 0
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        if not survey.clients:
+        if survey.clients.keys() <= set(survey.cluster.tool_nodes):
             yield Problem(
                 key, "requires Nomad clients; set cluster.product: nomad and cluster.clients"
             )

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from swimnomad.features.clients.figures import ClientDown
-from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.scenario.facts.events import ClusterReady
 from swimnomad.scenario.facts.facts import Facts, FeatureTopic
 from swimnomad.scenario.facts.topic import on
@@ -26,17 +26,23 @@ class NomadClients(FeatureTopic):
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
-        self.lives = facts.nodes.clients
+        self._nodes = facts.nodes
         self.downs: list[ClientDown] = []
         self.ready: set[str] = set()
         self._open: dict[str, int] = {}
         """The index in `downs` of each client that is down."""
 
+    @property
+    def lives(self) -> Mapping[str, Life]:
+        """The process of each client."""
+        lives, tools = self._nodes.clients, self._nodes.tools
+        return {name: lives[name] for name in lives if name not in tools} if tools else lives
+
     @on(ClientsListed, "errors")
     def _on_listed(self, event: ClientsListed) -> None:
-        now = event.time
+        now, lives = event.time, self.lives
         for name, status in event.statuses.items():
-            if (life := self.lives.get(name)) is None:
+            if (life := lives.get(name)) is None:
                 continue
             if status == "ready":
                 self.ready.add(name)

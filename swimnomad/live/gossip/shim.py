@@ -13,7 +13,7 @@ from collections.abc import Callable
 import trio
 
 from swimnomad.base.fault_table import FaultTable
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import ApiFault, LinkFault
 from swimnomad.base.names import Address
 
 DELAYED_MAX = 65_536
@@ -64,6 +64,10 @@ class FaultShim:
         count = self.table.clear_faults(name)
         self._announce_change()
         return count
+
+    def api_faults(self, path: str) -> dict[str, ApiFault]:
+        """Return the faults that hit one HTTP request, by name."""
+        return self.table.api_faults(path, self._rng)
 
     # Called by the endpoint.
 

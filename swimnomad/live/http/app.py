@@ -23,6 +23,7 @@ lazy from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from swimnomad.base.durations import Duration
 from swimnomad.base.names import is_loopback
 from swimnomad.errors import SwimnomadError
+from swimnomad.live.http.api_faults import serve_with_faults
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import (
     JSON,
@@ -89,8 +90,17 @@ def create_app(agent: Agent | None) -> Starlette:
     # Bypass Starlette's two exception middlewares, which cost a tenth of a short request.
     # `EndpointApp` converts exceptions to Nomad's responses; the connection logs any that escape
     # and responds with status 500.
-    app.middleware_stack = _with_go_header_case(_without_foreign_pages(app.router, agent))
+    app.middleware_stack = _with_go_header_case(
+        _without_foreign_pages(_with_faults(app.router, agent), agent)
+    )
     return app
+
+
+def _with_faults(app: ASGIApp, agent: Agent | None) -> ASGIApp:
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        await serve_with_faults(app, agent or scope[AGENT], scope, receive, send)
+
+    return serve
 
 
 def _without_foreign_pages(app: ASGIApp, agent: Agent | None) -> ASGIApp:

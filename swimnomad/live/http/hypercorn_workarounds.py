@@ -33,6 +33,8 @@ The problems, and where each is worked around:
 """
 
 import logging
+import socket
+import struct
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any, override
@@ -53,7 +55,7 @@ lazy from hypercorn.trio.worker_context import WorkerContext
 lazy from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from swimnomad.live.http.lingering import linger
-from swimnomad.live.http.sending import UPGRADE
+from swimnomad.live.http.sending import UPGRADE, ResetConnection
 lazy from swimnomad.live.http.handshake import Entered
 
 logger = logging.getLogger("swimnomad.http")
@@ -96,7 +98,7 @@ class HypercornConnection:
         except OSError:  # already disconnected
             self.close()
             return
-        handlers = _Handlers()
+        handlers = _Handlers(self._reset)
         app: Any = self._app  # The protocol only passes it on to `handlers`.
         protocol = _Http1(
             app,
@@ -125,6 +127,11 @@ class HypercornConnection:
         """Close the socket immediately, interrupting any read or write."""
         self._reading.cancel()
         self._socket.close()
+
+    def _reset(self) -> None:
+        with suppress(OSError):  # It may be closed already.
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.close()
 
     async def _read(self, protocol: H11Protocol) -> None:
         """Feed the client's data to the protocol until the client stops sending."""
@@ -211,8 +218,9 @@ class _Http1(H11Protocol):
 class _Handlers(TaskGroup):
     """The tasks that run the application for the requests of one connection."""
 
-    def __init__(self) -> None:
+    def __init__(self, reset: Callable[[], None]) -> None:
         super().__init__()
+        self._reset = reset
         self._inbox: _Inbox | None = None
         self._is_connected = True
 
@@ -245,6 +253,9 @@ class _Handlers(TaskGroup):
                 await app(scope, inbox.receive, send)
         except ClientDisconnectedError:  # raised by `send` once the client has closed a WebSocket
             pass
+        except ResetConnection:
+            self._reset()
+            return
         except Exception:
             logger.exception("request raised: path=%s", scope["path"])
         if self._is_connected:

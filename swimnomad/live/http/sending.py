@@ -33,6 +33,10 @@ PART_BYTES: Final = 32 * 1024
 """Maximum number of bytes compressed in one step, which takes about a millisecond."""
 
 
+class ResetConnection(Exception):
+    """Raised by the application to make its server reset the request's connection."""
+
+
 async def send_answer(
     scope: Scope, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
 ) -> None:

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AbstractContextManager, asynccontextmanager
 from typing import Protocol
 
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import ApiFault, LinkFault
 from swimnomad.base.incremental import Incremental
 from swimnomad.base.names import Operation
 from swimnomad.base.values import Value
@@ -32,6 +32,10 @@ class FaultPort(Protocol):
 
     def clear_faults(self, name: str | None = None) -> int:
         """Remove the named fault, or all faults; return the number removed."""
+        ...
+
+    def api_faults(self, path: str) -> dict[str, ApiFault]:
+        """Return the faults that hit one HTTP request, by name."""
         ...
 
 

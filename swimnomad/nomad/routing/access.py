@@ -80,6 +80,8 @@ class Access:
 
     Attributes:
         is_on: Whether ACLs are enabled. If not, any token, even a malformed one, has full access.
+        own_secret: A secret with full access, for code that has started the agent in its own
+            process and watches it. No configuration can set it.
     """
 
     def __init__(self, tokens: Tokens | None, services: Services, *, is_debug_open: bool) -> None:
@@ -91,6 +93,7 @@ class Access:
             is_debug_open: Whether the debug endpoints are enabled (`enable_debug`).
         """
         self.is_on = tokens is not None
+        self.own_secret: str | None = None
         self._tokens = tokens
         self._services = services
         self._compiled: OrderedDict[tuple[tuple[str, ...], str, str], Rights] = OrderedDict()
@@ -104,7 +107,7 @@ class Access:
         Raises:
             OperationError: The token is unknown or has expired, or no server can answer.
         """
-        if self._tokens is None:
+        if self._tokens is None or secret == self.own_secret:
             return EVERYTHING
         found = await self._tokens.token(secret) if secret else TokenFound(token=ANONYMOUS)
         token = found.token

@@ -25,7 +25,7 @@ class ClusterDeclared(RunEvent, frozen=True):
     regions: Mapping[str, str]
     places: NodePlaces
     labels: Mapping[str, str] = {}
-    tests: Collection[str] = ()
+    tools: Collection[str] = ()
     has_outside: bool = False
 
 
@@ -166,7 +166,7 @@ class NodeTable:
         self.lives: dict[str, Life] = {}
         """The process of each member of the gossip pool."""
         self.clients: dict[str, Life] = {}
-        """The process of each node that is no member, such as a Nomad client."""
+        """The process of each node that is no member, such as a Nomad client or a tool."""
         self.numbering = Numbering()
         self._by_life: dict[str, NodeSet] = {}
         self.boots: dict[str, int] = {}
@@ -191,8 +191,8 @@ class NodeTable:
         """For each replacement, the first node in its line."""
         self.former_hosts: dict[str, str] = {}
         """The node that had each IP address before it restarted at another."""
-        self.tests: Collection[str] = ()
-        """The nodes that run test programs. Globs and random picks do not stop them."""
+        self.tools: Collection[str] = ()
+        """The nodes that run tests or other tools. Globs and random picks do not stop them."""
         self.has_outside = False
         self.hits: dict[str, tuple[str, ...]] = {}
         """The nodes that each step with an ID acted on most recently."""
@@ -221,7 +221,7 @@ class NodeTable:
 
     @property
     def processes(self) -> Mapping[str, Life]:
-        """The process of each member and of each Nomad client."""
+        """The process of each member and of each of `clients`."""
         return {**self.lives, **self.clients} if self.clients else self.lives
 
     @on(ClientLifeChanged, "nodes")
@@ -345,7 +345,7 @@ class NodeTable:
         self.places = event.places.copy()
         self.labels.update(event.labels)
         self._was_one_pool = self.count_labels(event.regions) == 1
-        self.tests, self.has_outside = event.tests, event.has_outside
+        self.tools, self.has_outside = event.tools, event.has_outside
 
     @on(NodeAdded, "nodes")
     def _on_added(self, event: NodeAdded) -> None:

@@ -59,7 +59,7 @@ def named_modules(scenario: Scenario) -> list[Module]:
 
 def permission_option(scenario: Scenario) -> str:
     """Return what a command line needs to run a saved scenario, with a leading space."""
-    is_needed = scenario.cluster.runs_own_code or scenario.command_lines or named_modules(scenario)
+    is_needed = scenario.runs_user_processes or named_modules(scenario)
     return " --allow-commands" if is_needed else ""
 
 

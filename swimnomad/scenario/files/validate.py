@@ -122,10 +122,12 @@ class Validator(StepSurvey):
     def _prepare_for(self, scenario: Scenario) -> None:
         """Add the programs that a scenario uses, and the rules of its features."""
         is_attached = capabilities(self.on).is_attached
+        cluster = scenario.cluster
+        skipped = [*self.programs, *(cluster.node_programs[name] for name in cluster.tool_nodes)]
         self.programs = self.programs + [
             one
             for one in programs_of(scenario)
-            if (one.launcher or one.command or is_attached) and one not in self.programs
+            if (one.launcher or one.command or is_attached) and one not in skipped
         ]
         for kind in declared(Rules, "validation", scenario.features):
             if kind not in self._rules:
@@ -359,8 +361,7 @@ class Validator(StepSurvey):
 
     def _targets(self, args: StepKind | CheckKind, key: str) -> Problems:
         """Check that each target matches an initial node, or one that an earlier step starts."""
-        has_clients = isinstance(args, StepKind) and args.HITS_CLIENTS
-        names = {**self.names, **self.clients} if has_clients else self.names
+        names = {**self.names, **self.clients} if args.HITS_CLIENTS else self.names
         if self.scenario.has_outside and isinstance(args, StepKind) and args.HITS_OUTSIDE:
             names = {**names, OUTSIDE: ""}
         for field, targets in target_lists(args):
@@ -399,9 +400,10 @@ class Validator(StepSurvey):
         text = f"unknown target {target!r}; expected a node ({some}), a glob, random"
         if target == EACH:
             return f"`{EACH}` can only be used inside `rolling`"
-        if matching(target, self.clients, self.places):
+        if others := matching(target, self.clients, self.places):
+            what = "tools" if others[0] in self.cluster.tool_nodes else "Nomad clients"
             steps = "only kill, pause, resume, restart and link faults act on them"
-            return f"{target!r} selects only Nomad clients, which do not gossip; {steps}"
+            return f"{target!r} selects only {what}, which do not gossip; {steps}"
         if parts := [*(self.cluster.zones or self.cluster.regions), *self.cluster.groups]:
             text += f", {', '.join(parts)}"
         if target in (SERVERS, CLIENTS):

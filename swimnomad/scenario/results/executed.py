@@ -140,7 +140,7 @@ def describe_nodes(
     """Describe a subset of `total` nodes by zone or region if possible, otherwise by name."""
     cluster = scenario.cluster
     clients = cluster.client_places.keys()
-    if total > 1 and len(nodes) == total and clients.isdisjoint(nodes):
+    if total > 1 and len(nodes) == total and clients.isdisjoint(nodes) and not cluster.tool_nodes:
         return all_of(total, "node")
     if len(nodes) > 1 and (cluster.zones or cluster.regions):
         places: Mapping[str, str] = cluster.all_places
@@ -235,11 +235,13 @@ def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
 
 
 def _size(cluster: ScenarioCluster) -> str:
-    if not cluster.has_clients and not cluster.clients:
-        return plural(sum(cluster.sizes.values()), "node")
-    servers = len(cluster.server_names)
-    clients = sum(cluster.sizes.values()) + size_of(cluster.clients) - servers
-    return f"{plural(servers, 'server')} and {plural(clients, 'client')}"
+    tools = len(cluster.tool_nodes)
+    members, servers = sum(cluster.sizes.values()) - tools, len(cluster.server_names)
+    parts = [plural(members, "node")]
+    if cluster.has_clients or cluster.clients:
+        clients = members + size_of(cluster.clients) - servers
+        parts = [plural(servers, "server"), plural(clients, "client")]
+    return listed([*parts, plural(tools, "tool")] if tools else parts)
 
 
 def _product(cluster: ScenarioCluster, result: Result) -> str:

@@ -44,6 +44,7 @@ async def start_cluster(
         await wait_until_ready(run, network, overseers)
         if not scenario.exact_timing:  # A script's times are those of its events.
             origin += backend.now
+    await backend.start_tools()
     run.stream.emit(ClusterReady(backend.now, origin))
     await run.lasting.install_network(network)
     for number in range(len(network.stalls)):
@@ -58,13 +59,14 @@ def declare_cluster(
     at_once: bool = False,
 ) -> None:
     """Emit the events with which the nodes of a cluster enter a run, one by one or `at_once`."""
-    regions, tests = cluster.node_regions, cluster.test_nodes
+    regions, tests = cluster.member_regions, cluster.test_nodes
     labelled = regions if cluster.labels else ()
     labels = {name: label for name in labelled if (label := cluster.label_of(name))}
     # With a label of its own, a test program is not expected in any member list.
-    labels |= {name: f"test {name}" for name in tests}
-    stream.emit(ClusterDeclared(0.0, regions, cluster.all_places, labels, tests, has_outside))
-    for name in cluster.client_places:
+    labels |= {name: f"test {name}" for name in tests if name in regions}
+    tools = {*tests, *cluster.tool_nodes}
+    stream.emit(ClusterDeclared(0.0, regions, cluster.all_places, labels, tools, has_outside))
+    for name in (*cluster.client_places, *cluster.tool_nodes):
         stream.emit(ClientLifeChanged(0.0, name, "running"))
     if at_once:
         stream.emit(AllStarted(0.0))

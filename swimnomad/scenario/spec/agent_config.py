@@ -18,7 +18,7 @@ from swimnomad.scenario.spec.settings import agent_keys
 
 
 def agent_settings(
-    cluster: ScenarioCluster, node: NodeSettings | None = None
+    cluster: ScenarioCluster, node: NodeSettings | None = None, *, takes_faults: bool = False
 ) -> Mapping[str, object]:
     """Return the JSON configuration of one agent, or of all, in addition to the flags.
 
@@ -28,6 +28,8 @@ def agent_settings(
     values = node.values
     gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(node.gossip)}
     gossip |= policy_keys(node)
+    if takes_faults:
+        gossip["allow_faults"] = True
     settings: dict[str, object] = {
         "gossip": {**gossip, "label": node.label} if node.label else gossip
     }

@@ -1,7 +1,7 @@
 """The cluster of a scenario, and the settings of its nodes. Durations are in seconds."""
 
 from collections.abc import Iterator, Mapping
-from itertools import cycle
+from itertools import chain, cycle
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self
 
@@ -229,6 +229,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             features["clients"] = "clients"
         if key := next((key for key in ("program", "programs", "kind") if getattr(self, key)), ""):
             features["apps"] = key
+        if self.can_be_listed and self.tool_nodes:
+            features |= dict.fromkeys(("api", "tool_nodes"), "kind")
         for keys in self.feature_keys:
             features[feature_of(type(keys))] = next(iter(changed_keys(keys)))
         return features
@@ -423,6 +425,14 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         return places_of(tuple(self.by_region.items())).copy()
 
     @property
+    def member_regions(self) -> dict[str, str]:
+        """Like `node_regions`, without the `tool_nodes`."""
+        regions = self.node_regions
+        for name in self.tool_nodes:
+            del regions[name]
+        return regions
+
+    @property
     def node_places(self) -> NodePlaces:
         """The zone of every node, or its region if there are no zones, in boot order."""
         return NodePlaces(self._places, self.server_names, self.node_groups)
@@ -450,14 +460,26 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """The initial nodes that run Raft, in boot order."""
         if not self.raft:
             return ()
-        return selected_in_order(
-            tuple((self.zones or self.by_region).items()), self.servers, bool(self.zones)
-        )
+        groups = tuple((self.zones or self.by_region).items())
+        servers = selected_in_order(groups, self.servers, bool(self.zones))
+        tools = self.tool_nodes if self.servers == () else ()
+        return tuple(name for name in servers if name not in tools) if tools else servers
+
+    @property
+    def tool_nodes(self) -> tuple[str, ...]:
+        """The nodes beside Raft servers whose command only uses the cluster, and does not join."""
+        if not (self.raft and self.kind):
+            return ()
+        places = NodePlaces(self._places, (), self.node_groups)  # The servers depend on the result.
+        tools = (targets for name, targets in self.kind.items() if self.program_named(name).is_tool)
+        chosen = {name for target in chain(*tools) for name in matching(target, places, places)}
+        return tuple(name for name in places if name in chosen)
 
     @property
     def has_clients(self) -> bool:
-        """Whether the cluster has servers, and also initial nodes that are not servers."""
-        return self.raft and len(self.server_names) < sum(self.sizes.values())
+        """Whether the cluster has servers, and also initial members that are not servers."""
+        members = sum(self.sizes.values()) - len(self.tool_nodes)
+        return self.raft and len(self.server_names) < members
 
     def is_server(self, name: str) -> bool:
         """Return whether a node runs Raft. A later node does if `servers` names it or all do."""
@@ -482,9 +504,15 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     @property
     def runs_commands(self) -> bool:
-        """Whether an initial node runs a command."""
+        """Whether an initial node runs a command, other than one of the `tool_nodes`."""
         others = (self.program_named(name) for name in self.kind)
-        return any(program.command for program in (self.main_program, *others))
+        members = (program for program in others if not (self.raft and program.is_tool))
+        return any(program.command for program in (self.main_program, *members))
+
+    @property
+    def has_commands(self) -> bool:
+        """Whether any initial node runs a command."""
+        return self.runs_commands or bool(self.tool_nodes)
 
     @property
     def runs_function(self) -> bool:
@@ -493,7 +521,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     @property
     def runs_own_code(self) -> bool:
-        """Whether the nodes run the user's code, as a function or as commands."""
+        """Whether the members run the user's code, as a function or as commands."""
         return self.runs_function or self.runs_commands
 
     @property
@@ -512,7 +540,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def test_nodes(self) -> tuple[str, ...]:
         """The initial nodes that run test programs."""
-        programs = self.node_programs if self.runs_commands else {}
+        programs = self.node_programs if self.has_commands else {}
         return tuple(name for name, program in programs.items() if program.test)
 
     @property

@@ -36,6 +36,7 @@ FEATURES = (
     "apps",
     "drills",
     "api",
+    "tool_nodes",
     "extensions",
 )
 """The features. Each may import those before it."""

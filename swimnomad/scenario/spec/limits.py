@@ -21,7 +21,7 @@ def exceeded_limit(
         server_regions: The region of each Raft server. It is read only if `nodes` is allowed.
     """
     most, where = capabilities(on).nodes_max, f"on {on}"
-    if capabilities(on).runs_python and cluster.runs_commands:
+    if capabilities(on).runs_python and cluster.has_commands:
         most, where = LOCAL_NODES_MAX, "with a program"
     if nodes > most:
         return f"expected at most {most} nodes {where}, got {nodes}"

@@ -260,7 +260,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.nodes.clients and self != RestartStep(self.target):
-            raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
+            raise UsageError(f"{name} is no member, and can only be restarted as it was")
         await wait_until_stopped(run, name)
         if (other := self.address_of) and (
             other == name

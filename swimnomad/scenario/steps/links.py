@@ -397,8 +397,8 @@ class StallStep(NetworkFault, frozen=True, tag="stall"):
 class HealStep(StepKind, frozen=True, tag="heal"):
     """Ends the faults of the steps with these IDs (`step`), or all faults.
 
-    It applies to link faults, `starve`, `skew` and `disk`. A killed node needs `restart`, and a
-    paused one `resume`.
+    It applies to link faults, `api-fault`, `starve`, `skew` and `disk`. A killed node needs
+    `restart`, and a paused one `resume`.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True

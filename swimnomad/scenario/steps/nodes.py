@@ -204,7 +204,11 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     async def act(self, run: StepContext, name: str, place: str) -> None:
         run.set_life(name, "paused", place)
         self.end_later(run, name, place, ResumeStep((name,)))
-        await run.backend.pause(name)
+        try:
+            await run.backend.pause(name)
+        except UsageError:  # The backend cannot pause this node.
+            run.set_life(name, "running")
+            raise
 
 
 class ResumeStep(NodeStep, frozen=True, tag="resume"):

@@ -318,8 +318,8 @@ class StepMethods[T]:
     ) -> T:
         """Ends the faults of the steps with these IDs (`step`), or all faults.
 
-        It applies to link faults, `starve`, `skew` and `disk`. A killed node needs `restart`, and a
-        paused one `resume`.
+        It applies to link faults, `api_fault`, `starve`, `skew` and `disk`. A killed node needs
+        `restart`, and a paused one `resume`.
         """
         return self._step(StepSpec("heal", {"step": step}, options))
 
@@ -530,3 +530,23 @@ class StepMethods[T]:
         write. A peer whose server is gone may remain only if no setting removes it.
         """
         return self._step(StepSpec("recover", {"limit": timed(limit)}, options))
+
+    def api_fault(
+        self, target: Targets = "*", *, delay: Duration | None = None, hang: bool = False,
+        reset: bool = False, status: int | None = None, rate: Rate = "100%", path: str = "/",
+        duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Makes the HTTP API of `target` (default: all nodes) fail, while gossip and Raft continue.
+
+        `delay` holds back each response for that long, and `hang=True` until the fault ends. With
+        `reset=True`, the agent resets the connection, and with `status` it returns that error; it
+        then does not execute the request. The fault hits the requests whose path starts with
+        `path`, at a `rate` (default: all). It ends after `duration`, or on `heal`. `every` and
+        `times` make it recur.
+        """
+        return self._step(StepSpec("api-fault", {
+            "target": target, "delay": timed(delay), "hang": hang, "reset": reset, "status": status,
+            "rate": rate, "path": path, "for": timed(duration), "every": timed(every),
+            "times": times
+        }, options))

@@ -6,7 +6,8 @@ from contextlib import closing
 import trio
 
 from swimnomad.base.names import Address
-from swimnomad.features.api.sim.api import SimApi, api_problem
+from swimnomad.features.api.on_sim import api_of
+from swimnomad.features.api.sim.api import api_problem
 from swimnomad.features.api.sim.listeners import Listeners
 from swimnomad.tools.lab.sim_stage import SimStage
 
@@ -28,7 +29,8 @@ class NodePorts:
         if api_problem(stage.scenario.cluster) or not stage.sim.host(name).is_running:
             return None
         if self._listeners is None:
-            self._listeners, self._serving = Listeners(SimApi(stage.run)), trio.CancelScope()
+            self._listeners = Listeners(api_of(stage.run.backend))
+            self._serving = trio.CancelScope()
             self._nursery.start_soon(_serve, self._listeners, self._serving)
         api = self._listeners.api
         api.bound.setdefault(name, ANY_PORT)

@@ -1,5 +1,6 @@
 """A simulated cluster that follows a real clock, and whose nodes have real ports."""
 
+import math
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, closing
@@ -11,8 +12,8 @@ import outcome
 import trio
 
 from swimnomad.errors import UsageError
+from swimnomad.features.api.on_sim import api_of
 from swimnomad.features.api.sim.agent import SimAgent
-from swimnomad.features.api.sim.api import SimApi
 from swimnomad.features.api.sim.listeners import Listeners
 from swimnomad.features.api.sim.rpc_ports import RpcPort
 from swimnomad.live.cluster.state import Condition
@@ -95,7 +96,8 @@ class ServedCluster:
         self.backend = self.run.backend
         self._world = world = self.backend.world
         world.first_address, world.epoch = IPv4Address(ports.base), time.time() - START_SECONDS
-        self.api = SimApi(self.run, configure)
+        self.api = api_of(self.backend)
+        self.api.configure = configure
         world.boot_observers.append(self._on_boot)
         self.listeners: Listeners
         self._has_rpc = ports.has_rpc
@@ -147,8 +149,11 @@ class ServedCluster:
         if self._join:
             await self.complete(self.backend.join_outside(self._join))
 
-    async def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine as a task of the simulation, and wait for its result in real time."""
+    async def complete[T](self, coroutine: Coroutine[Any, Any, T], *, skips: bool = False) -> T:
+        """Run a coroutine as a task of the simulation, and wait for its result in real time.
+
+        If it `skips`, the simulated time passes as fast as possible until then.
+        """
         results: list[outcome.Outcome[T]] = []
         is_done = trio.Event()
 
@@ -162,6 +167,9 @@ class ServedCluster:
         self.backend.tasks.start(keep_result())
         if not results:
             self._on_request()
+        while skips and not results:
+            self._advance_to(math.inf, is_done.is_set)
+            await trio.lowlevel.checkpoint()  # Requests are still served.
         await is_done.wait()
         return results[0].unwrap()
 
@@ -255,12 +263,6 @@ class ServedCluster:
 
     # --- time -------------------------------------------------------------------------------------
 
-    async def skip_to(self, end: float) -> None:
-        """Advance the simulated time as fast as possible, and keep serving requests."""
-        while self._world.now < end:
-            self._advance_to(end)
-            await trio.lowlevel.checkpoint()
-
     async def _keep_pace(self) -> None:
         while True:
             self._catch_up()
@@ -294,12 +296,12 @@ class ServedCluster:
             self.backend.gateway.poll()
         self._advanced.unpark_all()
 
-    def _advance_to(self, end: float) -> float:
+    def _advance_to(self, end: float, is_enough: Callable[[], bool] = lambda: False) -> float:
         """Advance for at most one slice of real time, and return the simulated seconds."""
         world, is_spent = self._world, time_budget(SLICE)
         start = world.now
         if self.backend.gateway:  # After a longer leap, a real peer's reply would look late.
             end = min(end, start + 2 * TICK_MAX)
         with collected_rarely():
-            self.backend.tasks.advance(end, is_spent)
+            self.backend.tasks.advance(end, lambda: is_enough() or is_spent())
         return world.now - start

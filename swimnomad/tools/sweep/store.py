@@ -165,7 +165,7 @@ class RunStore:
 
 def is_cacheable(scenario: Scenario) -> bool:
     """Return whether a scenario's digest would change with all code that its runs execute."""
-    if scenario.cluster.runs_own_code or scenario.command_lines:
+    if scenario.runs_user_processes:
         return False
     return all(is_self_contained(module) for module in scenario.modules)
 

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.live, pytest.mark.long]
 
 def test_reply_token_and_errors():
     with running_cluster(1, acl={}) as cluster:
-        port = cluster.in_loop["s1"].facade.config.raft_address.port
+        port = int(cluster.members("s1")[0].tags["port"])
 
         def rpc(*words, status=0):
             where = "--address", cluster.http_url(), "--port", str(port)

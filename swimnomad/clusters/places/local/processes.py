@@ -1,7 +1,7 @@
 """A local cluster in which each node is an agent process."""
 
 import signal
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cached_property
 
@@ -14,11 +14,16 @@ from swimnomad.clusters.places.local.base import (
     REGISTRATION_TIME,
     STATUS_TIME,
     LocalPlace,
-    node_statuses,
+)
+from swimnomad.clusters.places.local.readiness import (
+    count_alive,
+    wait_for_clients,
+    wait_for_leader,
+    wait_for_members,
 )
 from swimnomad.clusters.places.place import FaultLimits, LinkFaults, running
 from swimnomad.clusters.program_node import NoAnswer
-from swimnomad.clusters.starting import POLL, wait_until_complete, wait_until_ready
+from swimnomad.clusters.starting import POLL
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
 from swimnomad.live.cluster.state import AgentRecord, Condition, Role
@@ -26,8 +31,6 @@ from swimnomad.live.cluster.stored import STOP_TIME, last_log_line
 from swimnomad.live.runtime.processes import OwnProcess
 from swimnomad.live.runtime.whole_file import write_whole
 
-READY_TIME = 60.0
-"""Seconds to wait for each of the servers, the leader and the clients of a new cluster."""
 START_TIME, START_TIME_EACH = 30.0, 1.0
 """Seconds to wait for an agent to respond: a base value, plus an amount per node."""
 JOIN_TARGETS_MAX = 3
@@ -54,7 +57,7 @@ class ProcessPlace(LocalPlace):
         counts = {}
         for node in running(self.roster.members):
             with suppress(NoAnswer), trio.move_on_after(STATUS_TIME):
-                counts[node.name] = await _count_alive(node)
+                counts[node.name] = await count_alive(node)
         return counts
 
     # --- starting ---------------------------------------------------------------------------------
@@ -63,21 +66,15 @@ class ProcessPlace(LocalPlace):
         servers = self.roster.members
         for node in servers.values():
             self._spawn(node.agent_name)
-
-        async def count_alive(name: str) -> int:
-            self._check_running(servers[name])
-            return await _count_alive(servers[name])
-
         labels = {name: self.stored.nodes[node.agent_name].label for name, node in servers.items()}
-        await wait_until_complete(labels, count_alive, self.roster.introduce, READY_TIME)
+        await wait_for_members(self.roster, labels, self._check_running)
         if self.stored.spec.awaits_leader:
-            problem = "the election was not complete"
-            await self._wait_for_each(servers.values(), _leader_problem, problem, READY_TIME)
+            await wait_for_leader(servers.values(), self._check_running)
         # Start clients last: one that finds no server waits 15 s before retrying.
         clients = [node for node in self.roster.nodes.values() if node.is_client]
         for node in clients:
             self._spawn(node.agent_name)
-        await self._wait_registered(clients, READY_TIME)
+        await wait_for_clients(clients, self._check_running)
 
     async def start(
         self, node: AttachedNode, *, wipe: bool = False, label: str | None = None
@@ -134,7 +131,7 @@ class ProcessPlace(LocalPlace):
         await self.wait_for_answer(node)
         if node.is_client:
             with suppress(OperationError):  # A client cannot register while there is no leader.
-                await self._wait_registered([node], REGISTRATION_TIME)
+                await wait_for_clients([node], self._check_running, REGISTRATION_TIME)
 
     async def wait_for_answer(self, node: AttachedNode) -> None:
         """Wait until a started node responds, or raise `OperationError`."""
@@ -149,33 +146,6 @@ class ProcessPlace(LocalPlace):
                 await trio.sleep(max(POLL, (trio.current_time() - start) / 20))
         text = f"node {node.name} did not respond within {timeout:g} s"
         raise OperationError(text, may_have_happened=True)
-
-    async def _wait_registered(self, clients: Collection[AttachedNode], timeout: float) -> None:
-        problem = "client nodes were not ready"
-        await self._wait_for_each(clients, _registration_problem, problem, timeout)
-
-    async def _wait_for_each(
-        self,
-        nodes: Collection[AttachedNode],
-        problem_of: Callable[[AttachedNode], Awaitable[str]],
-        problem: str,
-        timeout: float,
-    ) -> None:
-        """Wait until each node has once had no problem; see `wait_until_ready`."""
-        problems = {node.name: "no answer" for node in nodes}
-
-        async def poll() -> dict[str, str]:
-            for name in list(problems):
-                self._check_running(node := self.roster.nodes[name])
-                try:
-                    problems[name] = await problem_of(node)
-                except OperationError as error:
-                    problems[name] = f"no answer ({error})"
-                if not problems[name]:
-                    del problems[name]
-            return problems
-
-        await wait_until_ready(poll, problem, timeout)
 
     def _check_running(self, node: AttachedNode) -> None:
         """Raise `OperationError` with the end of a node's log if its process has exited."""
@@ -234,26 +204,3 @@ class ProcessPlace(LocalPlace):
     def _shares_address(self) -> bool:
         members = self.roster.members.values()
         return len({node.host for node in members}) < len(members)
-
-
-async def _count_alive(server: AttachedNode) -> int:
-    return sum(entry.status == "alive" for entry in await server.members())
-
-
-async def _leader_problem(server: AttachedNode) -> str:
-    """Return a problem unless a server knows a leader and has committed the Raft configuration."""
-    stats = (await server.call_api("GET", "/v1/agent/self"))["stats"]
-    has_leader = stats["nomad"]["leader_addr"] and stats["raft"]["commit_index"] != "0"
-    return "" if has_leader else "no leader"
-
-
-async def _registration_problem(client: AttachedNode) -> str:
-    """Return a new client's status according to the servers, unless that is `ready`."""
-    # The servers may still list it as ready from its previous run.
-    stats = (await client.call_api("GET", "/v1/agent/self"))["stats"]
-    if stats["client"]["heartbeat_ttl"] == "0s":
-        return "not registered"
-    # The client forwards this query to a server. The reply shows that a server is up, so the client
-    # sends its first heartbeat right away instead of within 10 s.
-    status = (await node_statuses(client)).get(client.agent_name, "not registered")
-    return "" if status == "ready" else status

@@ -12,7 +12,7 @@ from swimnomad.features.api.sim import facades
 from swimnomad.features.api.sim.machine import RESOURCES
 from swimnomad.features.api.sim.metering import Metering
 from swimnomad.features.api.sim.rpc import ClientLink, ClientLinks, SimRemote
-from swimnomad.features.api.sim.services import ApiFaults, SimServices
+from swimnomad.features.api.sim.services import AgentFaults, SimServices
 from swimnomad.features.api.sim.tasks import SimTasks, Task
 from swimnomad.features.clients.on_sim import ClientBackend
 from swimnomad.features.clients.sim_client import SimClient
@@ -44,7 +44,6 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Core, Event
 from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.cores import nomad_core_of
 from swimnomad.sim.host import Host
 
@@ -52,7 +51,7 @@ from swimnomad.sim.host import Host
 class Agents(Protocol):
     """What an agent needs from `SimApi`."""
 
-    run: Run[SimBackend]
+    backend: SimBackend
     configure: Callable[[AgentConfig], AgentConfig]
 
     def __getitem__(self, name: str) -> SimAgent: ...
@@ -80,7 +79,7 @@ class SimAgent:
     def __init__(self, agents: Agents, host: Host) -> None:
         assert host.core is not None
         self._agents, self.host, self.name = agents, host, host.name
-        self._backend = backend = agents.run.backend
+        self._backend = backend = agents.backend
         self.client = host.core if isinstance(host.core, SimClient) else None
         self.core = None if self.client else _nomad_core(host.core, host.region)
         self.server = server_on(backend.cluster, host.name)
@@ -114,7 +113,7 @@ class SimAgent:
         if self.client:
             config = facades.client_config(host, self.client.configured)
         else:
-            cluster, spec = self._agents.run.scenario.cluster, backend.cluster.specs[self.name]
+            cluster, spec = backend.spec, backend.cluster.specs[self.name]
             settings = backend.cores.settings_of(self.name)
             config = facades.server_config(cluster, host, settings, spec.expect)
         ports, hosts = replace(config.ports, http=self.http.port), Hosts(http=self.http.host)
@@ -134,7 +133,7 @@ class SimAgent:
         """The interface that the HTTP API calls."""
         config, services, client = self.config, self._services, self.client
         if config.gossip.allow_faults:
-            services.faults = ApiFaults(self._backend.world, self.name, self.host.faults)
+            services.faults = AgentFaults(self._backend.world, self.host, services.rng)
         if not (client or self.server):
             gossip = facades.GossipFacade(config, self.core, services)
             gossip.regions = self._regions
@@ -184,7 +183,7 @@ class SimAgent:
 
     @cached_property
     def _services(self) -> SimServices:
-        return SimServices(self._agents.run, self.host, self.tasks, self._hub)
+        return SimServices(self._backend, self.host, self.tasks, self._hub)
 
     @cached_property
     def _remote(self) -> SimRemote:
@@ -277,7 +276,7 @@ class SimAgent:
     @cached_property
     def _metering(self) -> Metering:
         meter = self.facade.meter
-        if self._agents.run.scenario.cluster.definition is NOMAD:
+        if self._backend.spec.definition is NOMAD:
             meter.imitate_nomad()
         if self.client:
             meter.resources = RESOURCES

@@ -15,7 +15,6 @@ from swimnomad.nomad.config.blocks import Ports
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.host import Host
 
@@ -34,25 +33,22 @@ def api_problem(cluster: ScenarioCluster) -> str:
 class SimApi:
     """Gives each node an agent at its first request. A run without requests needs none of this.
 
-    Args:
-        run: The run, which need not be open yet.
-        configure: Adjusts the configuration of each facade. It does not affect gossip or Raft.
+    Get it with `api_of`, because a node can have only one agent.
 
     Attributes:
+        backend: The run's backend, which need not be open yet.
+        configure: Adjusts the configuration of each facade. It does not affect gossip or Raft.
         bound: The real address of each node's HTTP API, if it has one.
     """
 
-    def __init__(
-        self,
-        run: Run[SimBackend],
-        configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
-    ) -> None:
-        self.run, self.configure = run, configure
+    def __init__(self, backend: SimBackend) -> None:
+        self.backend = backend
+        self.configure: Callable[[AgentConfig], AgentConfig] = lambda config: config
         self.bound: dict[str, Address] = {}
         self._agents: dict[str, SimAgent] = {}
         self._pending: set[Exchange] = set()
         self._has_writes = False
-        self._world = world = run.backend.world
+        self._world = world = backend.world
         world.has_requests = self._has_requests
         world.observers.append(self._on_gossip)
         world.remark_observers.append(self._on_remark)
@@ -61,19 +57,19 @@ class SimApi:
     def __getitem__(self, name: str) -> SimAgent:
         """Return the agent of a node that is running or paused."""
         if name not in self._agents:
-            agent = self._agents[name] = SimAgent(self, self.run.backend.host(name))
+            agent = self._agents[name] = SimAgent(self, self.backend.host(name))
             agent.on_exit.append(partial(self._agents.__delitem__, name))
         return self._agents[name]
 
     def http_address(self, name: str) -> Address:
         """Return the address of a node's HTTP API."""
-        return self.bound.get(name) or Address(self.run.backend.host_of(name), HTTP_PORT)
+        return self.bound.get(name) or Address(self.backend.host_of(name), HTTP_PORT)
 
     def request(
         self, name: str, scope: Scope, body: bytes, unread_max: float = math.inf
     ) -> Exchange | None:
         """Send a request to a node; return None if it is not running. See `Exchange`."""
-        if not self.run.backend.host(name).is_running:
+        if not self.backend.host(name).is_running:
             return None
         self.note_request(is_write=scope["method"] != "GET")
         return Exchange(self[name], scope, body, unread_max, self._pending)
@@ -95,7 +91,7 @@ class SimApi:
 
     def _start_schedulers(self) -> None:
         """Start one on each server, since any of them may become the leader."""
-        if isinstance(cluster := self.run.backend.cluster, RaftCluster):
+        if isinstance(cluster := self.backend.cluster, RaftCluster):
             for name in cluster.servers.running:
                 self[name].start_scheduler()
 

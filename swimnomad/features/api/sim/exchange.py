@@ -9,6 +9,7 @@ from starlette.types import ASGIApp, Message, Scope
 from swimnomad.base.durations import Duration
 from swimnomad.features.api.sim.agent import SimAgent
 from swimnomad.live.http.app import AGENT, create_app, location_of
+from swimnomad.live.http.sending import ResetConnection
 from swimnomad.live.logs.log import Level
 
 
@@ -29,8 +30,9 @@ class Exchange:
 
     Attributes:
         unread: The messages that the agent has sent, until the client takes them.
-        on_change: Called when a message arrives.
+        on_change: Called when a message or a reset arrives.
         is_complete: Whether the agent has sent the whole response.
+        is_reset: Whether the agent has reset the connection instead.
     """
 
     def __init__(
@@ -38,7 +40,7 @@ class Exchange:
     ) -> None:
         self.unread: deque[Message] = deque()
         self.on_change: Callable[[], None] = lambda: None
-        self.is_complete = False
+        self.is_complete = self.is_reset = False
         self._agent, self._unread_max = agent, unread_max
         self._body: bytes | None = body
         self._has_started = self._is_closed = False
@@ -74,6 +76,10 @@ class Exchange:
             agent.update_metrics(needs_interval=b"format=prometheus" not in scope["query_string"])
         try:
             await _application()({**scope, AGENT: agent.facade}, self._receive, self._send)
+        except ResetConnection:
+            self.is_reset = True
+            self.on_change()
+            return
         finally:
             self._pending.discard(self)
         # The application logs this only if Python's global logger has the level DEBUG.

@@ -23,7 +23,12 @@ from swimnomad.features.servers.sim.cluster import server_on
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import failure_answer, text_answer
 from swimnomad.live.http.handshake import TlsHandshake
-from swimnomad.live.http.sending import ANSWER_SECONDS_MAX, send_answer, unless_gone
+from swimnomad.live.http.sending import (
+    ANSWER_SECONDS_MAX,
+    ResetConnection,
+    send_answer,
+    unless_gone,
+)
 from swimnomad.live.http.serve import BACKLOG, Connections
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.nomad.config.blocks import Limits
@@ -117,7 +122,7 @@ class Listeners:
             nursery.start_soon(self._connections.serve, stream, address)
 
     def _queue_of(self, address: Address) -> RequestQueue:
-        is_server = server_on(self.api.run.backend.cluster, self._names[address])
+        is_server = server_on(self.api.backend.cluster, self._names[address])
         return self._server_queue if is_server else self._other_queue
 
     def close(self) -> None:
@@ -161,6 +166,8 @@ class Listeners:
         try:
             if not exchange.is_complete:
                 await unless_gone(receive, partial(_relay_until_complete, exchange, send))
+            if exchange.is_reset:
+                raise ResetConnection
             # Outside `unless_gone`: ASGI reports the end of a response as a disconnect, too.
             with trio.move_on_after(ANSWER_SECONDS_MAX):
                 while exchange.is_complete and exchange.unread:
@@ -175,7 +182,7 @@ async def _relay_until_complete(exchange: Exchange, send: Send) -> None:
     arrived = TRIO.signal()
     exchange.on_change = arrived.notify
     with suppress(trio.TooSlowError):
-        while not exchange.is_complete:
+        while not (exchange.is_complete or exchange.is_reset):
             if exchange.unread:
                 with trio.fail_after(ANSWER_SECONDS_MAX):
                     await send(exchange.take())

@@ -15,8 +15,6 @@ from swimnomad.base.names import Address
 from swimnomad.features.api.sim.api import SimApi
 from swimnomad.features.api.sim.listeners import Listeners
 from swimnomad.live.runtime.open_files import allow_open_files
-from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.host import Host
 
 TURN = 0.002
@@ -28,15 +26,15 @@ ADVANCE_MAX = 0.1
 class CommandPorts:
     """A port on 127.0.0.1 for each node. A node that restarts gets the same one."""
 
-    def __init__(self, run: Run[SimBackend]) -> None:
-        self._api, self._hosts = SimApi(run), run.backend.hosts
+    def __init__(self, api: SimApi) -> None:
+        self._api, self._hosts = api, api.backend.hosts
         self._listeners = Listeners(self._api)
         self._callbacks: SimpleQueue[Callable[[], object]] = SimpleQueue()
         self._scope: trio.CancelScope | None = None
         """Ends the guest run; None while there is none."""
         self._users, self._served_at = 0, 0.0
-        self._nodes = run.facts.nodes
-        run.backend.world.boot_observers.append(self._on_boot)
+        self._nodes = api.backend.facts.nodes
+        api.backend.world.boot_observers.append(self._on_boot)
 
     def urls(self) -> dict[str, str]:
         """Return the URL of each node that has had a port."""
@@ -72,7 +70,7 @@ class CommandPorts:
     def _start(self) -> None:
         allow_open_files(len(self._hosts))
         for name in self._nodes.processes:
-            self._open(self._api.run.backend.host(name))
+            self._open(self._api.backend.host(name))
         self._scope = scope = trio.CancelScope()
 
         async def listen() -> None:

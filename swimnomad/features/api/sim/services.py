@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, ip_address
 from typing import NoReturn
 
 from swimnomad.base.fault_table import FaultTable
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import ApiFault, LinkFault
 from swimnomad.base.names import OUTSIDE_HOST, Operation
 from swimnomad.errors import UsageError
 from swimnomad.features.api.sim.machine import idle_reading
@@ -25,7 +25,6 @@ from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 
@@ -35,7 +34,7 @@ def _refuse(missing: str) -> NoReturn:
 
 
 class HostFaults:
-    """The `FaultPort` of a simulated host."""
+    """The faults of a simulated host."""
 
     def __init__(self, world: World, host: str, table: FaultTable) -> None:
         self._world, self._host, self._table = world, host, table
@@ -53,10 +52,18 @@ class HostFaults:
         return count
 
 
-class ApiFaults(HostFaults):
-    """Refuses a fault that names one outside peer, since it would match no traffic."""
+class AgentFaults(HostFaults):
+    """The `FaultPort` of a simulated agent. `rng` picks the requests that a fault hits."""
+
+    def __init__(self, world: World, host: Host, rng: random.Random) -> None:
+        super().__init__(world, host.name, host.faults)
+        self._rng = rng
+
+    def api_faults(self, path: str) -> dict[str, ApiFault]:
+        return self._table.api_faults(path, self._rng)
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
+        """Refuse a fault that names one outside peer, since it would match no traffic."""
         fault.validate()
         hosts = fault.hosts if self._world.network.gateway else ()
         for ip in map(ip_address, hosts):
@@ -69,17 +76,17 @@ class ApiFaults(HostFaults):
 class SimServices:
     """Implements `Services` for the current process of a host."""
 
-    def __init__(self, run: Run[SimBackend], host: Host, tasks: SimTasks, hub: EventHub) -> None:
-        self._run, self._world, self._host = run, run.backend.world, host
+    def __init__(self, backend: SimBackend, host: Host, tasks: SimTasks, hub: EventHub) -> None:
+        self._backend, self._world, self._host = backend, backend.world, host
         self._tasks, self._hub = tasks, hub
         # A generator of its own, so that a request does not change what the cores sample.
         self.rng = random.Random(f"{self._world.seed}/{host.name}/api/{host.boots}")
         self.remote: Remote | None = None
-        self.faults: HostFaults | None = None
+        self.faults: AgentFaults | None = None
         self.now, self.run_sliced, self.offload = tasks.now, tasks.run_sliced, tasks.offload
 
     async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
-        command = self._run.backend.cluster.command
+        command = self._backend.cluster.command
         event: Event = await Wait(partial(command, self._host.name, make_command))
         return event
 
@@ -121,12 +128,12 @@ class SimServices:
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
         if step is LeaveStep.RECORD:
-            self._run.stream.set_life(self._world.now, self._host.name, "left")
+            self._backend.stream.set_life(self._world.now, self._host.name, "left")
 
     def request_stop(self, leave: bool) -> None:
         """Stop the process once the current request has its response."""
         assert not leave, "only the Serf RPC of a real agent asks for that"
-        stop = partial(self._run.backend.cluster.stop, self._host.name)
+        stop = partial(self._backend.cluster.stop, self._host.name)
         self._tasks.process.set_timer("stop", self.now(), stop)
 
     async def host_facts(self) -> NoReturn:

@@ -23,6 +23,8 @@ class NodeStart(Value, frozen=True, kw_only=True):
     """The IP address of each node, in the order of their first starts."""
     running: Sequence[str]
     """The other nodes that are running."""
+    members: Sequence[str]
+    """The nodes in `addresses` that run neither a test nor another tool."""
     keeps_data: bool
 
     @property
@@ -32,10 +34,10 @@ class NodeStart(Value, frozen=True, kw_only=True):
     def placeholders(self, data: Path = Path()) -> Placeholders:
         """Return the values for the node's command, as on `hosts`."""
         name, port = self.name, self.program_of(self.name).port
+        programs = {node: self.program_of(node) for node in self.members}
         gossip = {
-            node: f"{host}:{self.program_of(node).port}"
-            for node, host in self.addresses.items()
-            if not self.program_of(node).test
+            node: f"{self.addresses[node]}:{(program.launcher or program).port}"
+            for node, program in programs.items()
         }
         seeds = [gossip[node] for node in self.running if node in gossip][:SEEDS_MAX]
         peers = [address for node, address in gossip.items() if node != name]

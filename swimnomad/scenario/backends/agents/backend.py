@@ -99,7 +99,7 @@ class AgentsBackend(Backend):
         self.parts.append(ObservedGossip(self, self.facts, cluster))
         self.spec = cluster
         self._feature_parts.add(cluster.features, cluster)
-        if cluster.runs_own_code:
+        if cluster.runs_own_code or cluster.tool_nodes:
             self.parts.append(OwnCode(self, self.facts, cluster))
         await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
@@ -153,7 +153,7 @@ class AgentsBackend(Backend):
         if self._policy_error and not self._has_failed:
             self._has_failed = True
             raise self._policy_error
-        for node in self.fleet.roster.members.values():
+        for node in self.fleet.roster.nodes.values():
             if node.failure and not self._has_failed:
                 self._has_failed = True
                 raise node.failure
@@ -362,6 +362,7 @@ class AgentsBackend(Backend):
     async def starve(self, name: str, delay: Latency) -> None:
         """Pause the process repeatedly for a sampled delay, letting it run briefly in between."""
         await self.feed(name)
+        await self.fleet.faults.pause(name)  # Here, a refusal fails only the step.
         scope = self._starving[name] = trio.CancelScope()
         self.watch.slowed.add(name)
         rng = random.Random(f"starve {name}")
@@ -370,10 +371,10 @@ class AgentsBackend(Backend):
             turn = 0
             with scope:
                 while True:
-                    await self.fleet.faults.pause(name)
                     await trio.sleep(delay.sample(rng, turn))
                     await self.fleet.faults.resume(name)
                     await trio.sleep(STARVED_TURN)
+                    await self.fleet.faults.pause(name)
                     turn += 1
 
         self._nursery.start_soon(pause_repeatedly)

@@ -48,7 +48,7 @@ class Sampler(ABC):
         async with self._lock:
             nodes = self._facts.nodes
             for name in self._to_read():
-                if nodes.lives[name] == "running" and name not in nodes.tests:
+                if nodes.lives[name] == "running" and name not in nodes.tools:
                     with trio.move_on_after(ANSWER_TIME), suppress(NoAnswer, OperationError):
                         await self._read(self._roster.members[name])
             self._finish_sample()

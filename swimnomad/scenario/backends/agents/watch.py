@@ -118,7 +118,7 @@ class AgentsWatch:
         If the cluster `is_shared`, another run may have just stopped a node, which is no error.
         """
         facts, self._roster, self._zero = self._facts, roster, time.time()
-        nodes = [roster.members[name] for name in cluster.node_regions]
+        nodes = [roster.members[name] for name in cluster.member_regions]
         self._queues = QueueSampler(self._stream, roster, lambda: self.now)
         self.leaving = LeavingSampler(self._stream, roster, lambda: self.now)
         self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
@@ -145,7 +145,7 @@ class AgentsWatch:
 
     async def follow(self, name: str) -> None:
         """Record the state of a node's new process and follow it, or raise `OperationError`."""
-        if name in self._facts.nodes.clients or name in self._facts.nodes.tests:
+        if name in self._facts.nodes.clients or name in self._facts.nodes.tools:
             return
         node = self._roster.members[name]
         product = node.program.definition

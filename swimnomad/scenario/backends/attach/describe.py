@@ -147,7 +147,11 @@ async def _keep_running_members(running: RunningCluster) -> None:
 
 def _refusals(limits: FaultLimits) -> dict[str, str]:
     """Return the limits under the keys of `AttachedCluster.refusals`."""
-    return {name.replace("_", "-"): why for name, why in asdict(limits).items() if why}
+    reasons = asdict(limits) | {
+        "api": limits.delays or limits.links,
+        "client_api": limits.client_delays or limits.client_links,
+    }
+    return {name.replace("_", "-"): why for name, why in reasons.items() if why}
 
 
 def _lacks_api(node: AttachedNode) -> bool:

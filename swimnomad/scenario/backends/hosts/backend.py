@@ -79,13 +79,15 @@ class HostsBackend(AgentsBackend):
         self.fleet.nodes[name].on_restartable_exit = partial(self._on_restartable_exit, name)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        """Start all nodes. Test programs start last, when the scenario's time does."""
+        """Start all members."""
         await super().open(cluster, network)
         for name, node in self.fleet.nodes.items():
             node.on_restartable_exit = partial(self._on_restartable_exit, name)
             if node.program.restart_after and node.has_ended:  # The clock was not running yet.
                 self._on_restartable_exit(name, node.program.restart_after)
-        await self.fleet.start_tests()
+
+    async def start_tools(self) -> None:
+        await self.fleet.start_tools()
 
     def _on_finished(self, name: str) -> None:
         self.stream.emit(ProgramFinished(self.now, name))

@@ -82,6 +82,8 @@ class HostsFleet(Fleet):
         self._groups = groups
         self._network: HostNetwork | None = None
         self._settings: dict[str, NodeSettings] = {}
+        self._api_faults: set[tuple[str, str]] = set()
+        """The node and the name of each fault that an agent was asked to inject."""
         self._may_leave = may_leave(scenario)
         self._needs_lists = _needs_default_lists(scenario)
         self._has_commands = any(program.command for program in programs_of(scenario))
@@ -98,11 +100,12 @@ class HostsFleet(Fleet):
         directory = node_folder(self._directory, len(self.nodes))
         node = HostNode(name, number, settings.program, directory, self._client)
         node.member, node.aliases = f"{name}.{self._region}" if self._region else name, (name,)
+        node.is_client = name in self._cluster.tool_nodes
         self._settings[name] = settings
         self._roster.add(node)
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Create the network, start all nodes but the tests, and wait until they see each other."""
+        """Create the network, start all members, and wait until they see each other."""
         names = list(self.nodes) if self._has_commands else []
         self._network = await trio.to_thread.run_sync(HostNetwork, len(self.nodes), names)
         # A program that cannot be told to join starts alone, when its seeds are already up.
@@ -121,13 +124,13 @@ class HostsFleet(Fleet):
 
     @property
     def _services(self) -> list[HostNode]:
-        """The nodes that do not run test programs."""
-        return [node for node in self.nodes.values() if not node.program.test]
+        """The nodes that run neither tests nor other tools."""
+        return [node for node in self.nodes.values() if not node.is_tool]
 
-    async def start_tests(self) -> None:
-        """Start the test programs, without waiting for them."""
+    async def start_tools(self) -> None:
+        """Start the tests and the other tools, without waiting for them."""
         for node in self.nodes.values():
-            if node.program.test:
+            if node.is_tool:
                 await self._spawn(node)
 
     async def _wait_ready(self, nodes: Iterable[HostNode]) -> None:
@@ -203,7 +206,9 @@ class HostsFleet(Fleet):
         cluster, product = self._cluster, node.program.definition
         settings = self._settings[node.name]
         if node.is_own:
-            return msgspec.json.encode(agent_settings(cluster, settings)).decode()
+            return msgspec.json.encode(
+                agent_settings(cluster, settings, takes_faults=True)
+            ).decode()
         if product is None:
             return ""
         profile = "wan" if cluster.profile == "nomad" else cluster.profile
@@ -246,7 +251,7 @@ class HostsFleet(Fleet):
                 keyring.unlink()
         self._settings[name], node.program = settings, settings.program
         await self._spawn(node)
-        await self._wait_ready([] if node.program.test else [node])
+        await self._wait_ready([] if node.is_tool else [node])
 
     async def leave(self, name: str) -> None:
         await self.nodes[name].leave()
@@ -281,11 +286,20 @@ class HostsFleet(Fleet):
         return journals_in(self.nodes[name].directory)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Inject a fault into the links of the node's host."""
-        await trio.to_thread.run_sync(self._net.set_fault, self.nodes[name].host, fault_name, fault)
+        """Inject a fault into the links of the node's host, or into its agent's API."""
+        node = self.nodes[name]
+        if fault.api:
+            self._api_faults.add((name, fault_name))
+            await node.set_shim_fault(fault_name, fault)
+        else:
+            await trio.to_thread.run_sync(self._net.set_fault, node.host, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await trio.to_thread.run_sync(self._net.clear_fault, self.nodes[name].host, fault_name)
+        node = self.nodes[name]
+        if (name, fault_name) in self._api_faults:
+            await node.clear_shim_fault(fault_name)
+        else:
+            await trio.to_thread.run_sync(self._net.clear_fault, node.host, fault_name)
 
     @property
     def _net(self) -> HostNetwork:

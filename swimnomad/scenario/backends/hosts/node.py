@@ -125,7 +125,7 @@ class HostNode(ProgramNode):
         """Called if a test program exits with 0."""
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
         """Called with a headline if a test fails, a thread crashes, or an assertion is logged."""
-        self.has_member_list = not program.test
+        self.has_member_list = False
         self._secrets: list[KnownSecrets] = []
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
@@ -136,6 +136,11 @@ class HostNode(ProgramNode):
     def is_running(self) -> bool:
         """Whether the process exists, paused or not."""
         return self._process is not None and self._process.poll() is None
+
+    @property
+    def is_tool(self) -> bool:
+        """Whether its program only uses the cluster, and is no member."""
+        return self.program.test or self.is_client
 
     @property
     def has_ended(self) -> bool:
@@ -172,7 +177,7 @@ class HostNode(ProgramNode):
                 path.write_text(text, encoding="utf-8")
             start += launch.arguments
         start += expand(program.command[1:] or program.args, self._values)
-        self.logged, self._unparsable_since, self.has_member_list = {}, {}, not program.test
+        self.logged, self._unparsable_since, self.has_member_list = {}, {}, not self.is_tool
         self._is_stopping, self._ended = False, trio.Event()
         stdin = subprocess.PIPE if program.stdin == "open" else subprocess.DEVNULL
         self._process = await self._spawn(start, stdin, subprocess.STDOUT)

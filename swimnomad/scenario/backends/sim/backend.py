@@ -181,9 +181,9 @@ class SimBackend(Backend):
 
     async def _boot_nodes(self, cluster: ScenarioCluster) -> None:
         if cluster.start == "empty":
-            await self._boot_in_turn(cluster.node_regions)
+            await self._boot_in_turn(cluster.member_regions)
             return
-        for name, region in cluster.node_regions.items():
+        for name, region in cluster.member_regions.items():
             self.cluster.start(self.cores.initial_spec(name, region))
         clusters: dict[str, list[Host]] = {}
         for name, host in self.world.hosts.items():

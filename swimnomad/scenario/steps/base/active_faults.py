@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST
 from swimnomad.base.values import Value
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.facts.events import NetworkLossSet
 from swimnomad.scenario.facts.faults import (
@@ -36,7 +36,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, LinkRules
-from swimnomad.scenario.steps.base.links import LinkRule, lossy_links, standing_rules
+from swimnomad.scenario.steps.base.links import LINK, LinkRule, lossy_links, standing_rules
 
 Undo = Callable[[str], Awaitable[None]]
 TURN = 0.01
@@ -128,7 +128,12 @@ class LastingFaults:
         self._rules[name] = replace(rule, until=self.backend.now + (lasting or math.inf))
         self._causes[name] = cause
         self._log(cause, *_scope_of(rule))
-        await self.install()
+        try:
+            await self.install()
+        except UsageError:  # The backend refuses this fault, and would do so at every later step.
+            await self._clear_link_faults([name])
+            self._log_ends()
+            raise
         self._end_later(lasting, cause)
 
     def add_node_fault(
@@ -181,7 +186,7 @@ class LastingFaults:
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
             for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
-            if self._takes_faults(node) and node != starting
+            if self._takes(node, fault) and node != starting
         }
         obsolete = [key for key in installed if key not in wanted]
         changed = [key for key, fault in wanted.items() if installed.get(key) != fault]
@@ -194,8 +199,10 @@ class LastingFaults:
             await self.backend.wait_until(self.backend.now + TURN)
         self._updating.add(node)
         try:
-            while self._takes_faults(node) and self._wanted.get(key) != self._installed.get(key):
-                if fault := self._wanted.get(key):
+            while (fault := self._wanted.get(key)) != (current := self._installed.get(key)):
+                if not self._takes(node, fault or current):
+                    break
+                if fault:
                     await self.backend.set_fault(node, name, fault)
                     self._installed[key] = fault
                 else:
@@ -207,9 +214,11 @@ class LastingFaults:
         finally:
             self._updating.remove(node)
 
-    def _takes_faults(self, node: str) -> bool:
-        """Return whether the link faults of a node can be changed now."""
-        if capabilities(self.backend.name).has_faults_outside_nodes:
+    def _takes(self, node: str, fault: LinkFault | None) -> bool:
+        """Return whether a fault of a node can be set or cleared now."""
+        backend = capabilities(self.backend.name)
+        is_in_process = fault is not None and bool(fault.api) and not backend.is_simulated
+        if backend.has_faults_outside_nodes and not is_in_process:
             return True
         return node not in self.facts.faults.of_process or node in self.facts.nodes.leaving
 
@@ -319,6 +328,11 @@ class LastingFaults:
         """Return whether an active fault stops TCP between two nodes."""
         rules = (*self._standing.values(), *self._rules.values())
         return any(rule.blocks_tcp(one, other) for rule in rules)
+
+    def rules(self) -> list[LinkRule]:
+        """Return the active link rules, without the properties of the network's own links."""
+        standing = (rule for name, rule in self._standing.items() if not name.startswith(LINK))
+        return [*standing, *self._rules.values()]
 
     def cut_links(self) -> list[Links]:
         """Return the senders and the receivers of the links on which a fault drops all packets."""

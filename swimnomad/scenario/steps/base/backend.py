@@ -71,6 +71,10 @@ class Backend(Protocol):
         """Start every node, and return when all are running and joining."""
         ...
 
+    async def start_tools(self) -> None:
+        """Start the nodes that use the cluster, if `open` has left them out. It is ready now."""
+        return
+
     async def close(self) -> None:
         """Stop every node."""
         ...

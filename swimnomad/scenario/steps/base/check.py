@@ -50,6 +50,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Seconds for which a healthy state must last to satisfy `within`."""
     WAIT_INTERVAL: ClassVar[float] = POLL
     """Seconds between two evaluations as a step's condition. The runs of seeds depend on it."""
+    HITS_CLIENTS: ClassVar[bool] = False
+    """Whether its targets include the nodes that are no members."""
     NEEDS_TWO: ClassVar[bool] = False
     """Whether the check needs one node's view of another."""
     NEEDS_CORE: ClassVar[bool] = False

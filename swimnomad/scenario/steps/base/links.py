@@ -28,6 +28,9 @@ from swimnomad.scenario.spec.wiring import (
     places_of,
 )
 
+LINK = "link."
+"""The start of the name of a standing rule that imitates a link's own latency, loss or MTU."""
+
 
 class LinkRule(Value, frozen=True):
     """A fault on the links between some targets and their peers."""
@@ -89,14 +92,23 @@ class LinkRule(Value, frozen=True):
             else self.peers,
         )
 
+    def affects(self, sender: str, receiver: str) -> bool:
+        """Return whether the rule applies to what one node sends to another."""
+
+        def connects(target: str, peer: str) -> bool:
+            return (self.for_all or target in self.targets) and (
+                self.with_all or peer in self.peers
+            )
+
+        is_outgoing = self.direction != "in" and connects(sender, receiver)
+        is_incoming = self.direction != "out" and connects(receiver, sender)
+        return sender != receiver and not self.fault.api and (is_outgoing or is_incoming)
+
     def blocks_tcp(self, one: str, other: str) -> bool:
         """Return whether the rule stops TCP between two nodes, in either direction."""
         if not (self.fault.blocked or self.fault.held) or self.fault.transport == "udp":
             return False
-        return one != other and any(
-            (self.for_all or target in self.targets) and (self.with_all or peer in self.peers)
-            for target, peer in ((one, other), (other, one))
-        )
+        return self.affects(one, other) or self.affects(other, one)
 
     def faults(
         self, host_of: Callable[[str], str], all_nodes: Sequence[str]
@@ -110,6 +122,8 @@ class LinkRule(Value, frozen=True):
             )
             return {(name, "cut"): fault for name, fault in found.items()}
         targets = all_nodes if self.for_all else self.targets
+        if self.fault.api:
+            return {(name, "api"): self.fault for name in targets}
         if self.is_stall and self.with_all:
             # It is enough for one end of a link to block it.
             return {(name, "stall"): self.fault for name in targets}
@@ -207,7 +221,7 @@ def standing_rules(
     all_nodes = tuple(names)
     rules: dict[str, LinkRule] = {}
     if not has_links:
-        rules = {f"link.{number}": rule for number, rule in enumerate(link_rules(network, names))}
+        rules = {f"{LINK}{number}": rule for number, rule in enumerate(link_rules(network, names))}
     names = places_of(network, names)
     for fault in _faults(network):
         rule = LinkRule(fault, all_nodes, all_nodes, "in", for_all=True, with_all=True)
@@ -254,6 +268,14 @@ def link_rules(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[LinkR
             groups.setdefault((fault, tuple(sources)), []).append(target)
     for (fault, peers), targets in groups.items():
         yield LinkRule(fault, tuple(targets), peers, "in")
+
+
+def tcp_link(network: NetworkSpec, names: Mapping[str, str], source: str, target: str) -> LinkFault:
+    """Return the latency and loss of TCP from one node or place to another, as a fault."""
+    places = {source: source, target: target, **places_of(network, names)}
+    ways = dict(link_fields(network, names))
+    way = _nearest(ways, places, source, target, "tcp")
+    return replace(_link_fault(ways[way] if way else given_of(network)), transport="tcp")
 
 
 def _nearest(

@@ -58,6 +58,12 @@ class Scenario(Setup, frozen=True):
         return [line for step in all_steps(self.steps) if (line := step.args.command_line)]
 
     @property
+    def runs_user_processes(self) -> bool:
+        """Whether a node or a step runs a command or a function of the user's."""
+        cluster = self.cluster
+        return bool(cluster.runs_own_code or cluster.tool_nodes or self.command_lines)
+
+    @property
     def lists_unfinished_steps(self) -> bool:
         """Whether the record has the background steps that the end of the run has interrupted."""
         return not self.exact_timing

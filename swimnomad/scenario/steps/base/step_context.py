@@ -155,8 +155,8 @@ class StepContext:
         eligible = [name for name, life in known.items() if life in lives]
         if nodes.successors:
             eligible = [name for name in eligible if name not in nodes.successors]
-        if nodes.tests:
-            eligible = [name for name in eligible if name not in nodes.tests]
+        if nodes.tools:
+            eligible = [name for name in eligible if name not in nodes.tools]
         return eligible if among is None else [name for name in eligible if name in among]
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:

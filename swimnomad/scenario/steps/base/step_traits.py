@@ -21,9 +21,12 @@ from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.steps.base.keywords import word_of
 
 ROUNDING = 1e-9
-Requirement = Literal["links", "delays", "tcp-loss", "cgroup", "strace", "small-disk", "growth"]
-"""What real hosts must provide for a step. `delays` is a process that carries their packets, and
-`growth` the ability to start a node with other addresses."""
+Requirement = Literal[
+    "links", "delays", "api", "tcp-loss", "cgroup", "strace", "small-disk", "growth"
+]
+"""What real hosts must provide for a step. `delays` is a process that carries their packets, `api`
+an agent that injects faults itself, and `growth` the ability to start a node with other
+addresses."""
 
 
 def rounds_in(amount: float) -> int:
@@ -60,7 +63,7 @@ class StepTraits(Value, frozen=True, rename=_key):
     LIVES: ClassVar[tuple[Life, ...]] = ()
     """The states that the target nodes must be in; empty for any state."""
     HITS_CLIENTS: ClassVar[bool] = False
-    """Whether its targets include Nomad's clients, which do not gossip."""
+    """Whether its targets include Nomad's clients and tools, which do not gossip."""
     HITS_OUTSIDE: ClassVar[bool] = False
     """Whether its targets include the outside of a simulated cluster with real ports."""
     NOUN: ClassVar[str] = ""

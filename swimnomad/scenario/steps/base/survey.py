@@ -26,10 +26,10 @@ class Survey:
         self.has_outside = has_outside
         self.on = on
         """The backend."""
-        self.names = dict(cluster.node_regions)
+        self.names = cluster.member_regions
         """The region of each node defined so far."""
-        self.clients = cluster.client_places
-        """Nomad's clients, which are not in `names`."""
+        self.clients = cluster.client_places | dict.fromkeys(cluster.tool_nodes, "")
+        """Nomad's clients and the tools, which are not in `names`."""
         self.places = cluster.all_places
         """The zone of each node, or its region if it has no zone."""
         for name in attached.followed if attached else ():
@@ -39,7 +39,7 @@ class Survey:
         self.ids: dict[str, StepTraits] = {}
         """The steps so far by ID."""
         self.programs: list[Program] = []
-        """The programs that nodes run, without the unknown ones."""
+        """The programs that nodes run, without the unknown ones and the tools beside servers."""
         self.figures: Sequence[Reference] = ()
         """The user's figures."""
         self.updates = 0

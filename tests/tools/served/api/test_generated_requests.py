@@ -72,7 +72,7 @@ class Requests:
         return self.text(name)
 
     def node(self):
-        hosts = map(self.api.run.backend.host, self.sim.nodes)
+        hosts = map(self.api.backend.host, self.sim.nodes)
         return self.rng.choice([host.name for host in hosts if host.is_running])
 
     def send_http(self, route, method):

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED
-from swimnomad.testing import running_cluster, simulated
+from swimnomad.testing import running, running_cluster
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.real_clock]
 
@@ -200,10 +200,10 @@ def patient(config):
 
 @pytest.fixture
 def sides(monkeypatch):
-    def cluster(make=simulated.ScenarioCluster, **keys):
+    def cluster(make=running.ScenarioCluster, **keys):
         return make(**keys | {"overrides": HEARTBEATS})
 
-    monkeypatch.setattr(simulated, "ScenarioCluster", cluster)  # It takes no `config`.
+    monkeypatch.setattr(running, "ScenarioCluster", cluster)  # It takes no `config`.
     options = {"clients": 1, "raft_protocol": 3, "acl": {}, "profile": "lan"}
     with (
         running_cluster(5, config=patient, **options) as live,

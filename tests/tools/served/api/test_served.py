@@ -10,8 +10,12 @@ import pytest
 import trio
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.testing import local_cluster, running_cluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.testing import running_cluster
+from swimnomad.testing.options import Options
 from swimnomad.tools.served import description
+from swimnomad.tools.served.cluster import ServedCluster
+from swimnomad.tools.served.gossip.options import PortOptions
 
 pytestmark = pytest.mark.live
 
@@ -32,12 +36,12 @@ def test_python_nomad_sees_failures_at_nomads_timings(nomad_cluster):
     def nodes():
         return {node["Name"]: node["Status"] for node in api.nodes.get_nodes()}
 
-    start = cluster.in_loop.now
+    start = cluster.now
     cluster.kill("c1")
     cluster.kill(follower)
     cluster.wait_until(lambda: nodes() == {"c1": "down", "c2": "ready"})
     cluster.wait_until(lambda: "left" in str(api.agent.get_members()))
-    assert cluster.in_loop.now - start > 30
+    assert cluster.now - start > 30
     cluster.restart("c1")
     cluster.restart(follower)
     cluster.wait_converged()
@@ -99,24 +103,32 @@ def test_limits_origin_checks_and_acls_apply(nomad_cluster, http):
 async def test_memory_does_not_grow_with_time_or_abandoned_requests():
     paths = ("agent/monitor?server_id=s1.global", "nodes?index=99", "metrics", "event/stream")
 
+    async def wait(seconds):
+        await cluster.complete(
+            cluster.backend.wait_until(cluster.backend.now + seconds), skips=True
+        )
+
     async def objects_after(minutes):
         for _ in range(minutes):
             async with trio.open_nursery() as nursery:
                 for name in cluster.names:
                     for path in paths:
-                        nursery.start_soon(ask_and_abandon, name, path, cluster.now + 30)
-                end = cluster.now + 60
-                await cluster.wait_until(lambda: cluster.now > end)  # noqa: B023
+                        nursery.start_soon(ask_and_abandon, name, path)
+            await wait(30)
         await trio.testing.wait_all_tasks_blocked()
         gc.collect()
         return len(gc.get_objects())
 
-    async def ask_and_abandon(name, path, end):
-        async with await trio.open_tcp_stream(*cluster[name].http) as stream:
+    async def ask_and_abandon(name, path):
+        async with await trio.open_tcp_stream(*cluster.api.http_address(name)) as stream:
             await stream.send_all(f"GET /v1/{path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
-            await cluster.wait_until(lambda: cluster.now > end)
+            await trio.testing.wait_all_tasks_blocked()
+            await wait(30)
 
-    async with local_cluster(3, clients=1, on="sim") as cluster:
+    nodes = description.with_short_names(ScenarioCluster(nodes=3, clients=1))
+    base = Options(3, clients=1).places()["s1"].host
+    cluster = ServedCluster(description.bare_scenario(nodes), PortOptions(base, has_rpc=False))
+    async with cluster.running():
         before = await objects_after(10)
         assert await objects_after(60) - before < 16 * 60  # One object for each request.
 

@@ -57,6 +57,14 @@ RING_TYPES: Mapping[str, Any] = frozendict(
         "replication_factor": int,
         "zone_awareness_enabled": bool,
         "unregister_on_shutdown": bool,
+        "join_after": float,
+        "observe_period": float,
+        "tokens_file_path": str,
+        "min_ready_duration": float,
+        "readiness_check_ring_health": bool,
+        "final_sleep": float,
+        "autoforget_unhealthy": bool,
+        "ingest_storage": bool,
     }
 )
 """The type of each setting of dskit's hash ring; see `features/ring`."""
@@ -72,8 +80,10 @@ AGENT_TYPES: Mapping[str, Any] = frozendict(
         "rejoin_after_leave": bool,
     }
 )
-AUTOPILOT_NOT_SIMULATED = ("autopilot.last_contact_threshold", "autopilot.max_trailing_logs")
-"""The settings of Consul's and Nomad's Autopilot that are not simulated."""
+AUTOPILOT_NOT_SIMULATED = frozendict(
+    {"autopilot.last_contact_threshold": "200ms", "autopilot.max_trailing_logs": "250"}
+)
+"""The settings of Consul's and Nomad's Autopilot that are not simulated, with their defaults."""
 _HEARTBEATS, _RAFT = HeartbeatSettings(), RaftConfig("", "")
 
 
@@ -107,8 +117,16 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     replication_factor: int = 3
     zone_awareness_enabled: bool = False
     unregister_on_shutdown: bool = True
+    join_after: float = 0.0
+    observe_period: float = 0.0
+    tokens_file_path: str = ""
+    min_ready_duration: float = 15.0
+    readiness_check_ring_health: bool = True
+    final_sleep: float = 0.0
+    autoforget_unhealthy: bool = False
+    ingest_storage: bool = False
     randomize_node_name: bool = True
-    """Whether dskit adds a new random suffix to its member name at each start."""
+    """Whether dskit or Alertmanager takes a new member name at each start."""
     encrypt: bool = False
     advertise_addr: str = ""
     """The IP address that a node announces; empty for its own."""

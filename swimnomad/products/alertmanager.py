@@ -5,10 +5,12 @@ Source: prometheus/alertmanager, cluster/cluster.go, Create, and cmd/alertmanage
 
 from collections.abc import Mapping
 
+from swimnomad.products.gaps import Gap
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeSetup
+from swimnomad.products.layout import ConfigLayout, Implied
 from swimnomad.products.log_format import LogFormat
-from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
+from swimnomad.products.product import Backing, Product, ProductHints, Profile
 from swimnomad.products.syntax import bare
 from swimnomad.protocol.serf.config import UpdateRules
 
@@ -21,13 +23,17 @@ _FLAGS = {
     "reconnect_interval": "reconnect-interval",
     "reconnect_timeout": "reconnect-timeout",
 }
+_OWN_NAME = "$(POD_NAME)"
 
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
     texts = {name: bare(value) for name, value in changed.items()}
     if "advertise_addr" in changed:
         texts["advertise_addr"] = f"{changed['advertise_addr']}:9094"
-    return "".join(f"--cluster.{name}={text}\n" for name, text in product.own_names(texts).items())
+    flags = product.own_names(texts)
+    if flags.pop("randomize_node_name", "true") == "false":
+        flags["peer-name"] = _OWN_NAME
+    return "".join(f"--cluster.{name}={text}\n" for name, text in flags.items())
 
 
 def _launch(node: NodeSetup) -> Launch:
@@ -39,7 +45,7 @@ def _launch(node: NodeSetup) -> Launch:
         f"--cluster.listen-address={node.host}:9094",
         *(f"--cluster.peer={seed}" for seed in node.pool),
         "--log.level=debug",  # Changes of membership are logged only at this level.
-        *node.gossip.split(),
+        *node.gossip.replace(_OWN_NAME, node.name).split(),
     ]
     return Launch(arguments, {config: "route: {receiver: none}\nreceivers: [{name: none}]\n"})
 
@@ -54,6 +60,7 @@ _LAUNCHER = Launcher(
         url="http://{address}:9093/api/v2/status", path="cluster.peers", name="address"
     ),
     changes={"log.level": "debug"},
+    version_argument="--version",
 )
 
 _LOGS = LogFormat(
@@ -87,8 +94,16 @@ ALERTMANAGER = Product(
     # It counts the --cluster.peer flags. The Prometheus Operator has one for every replica.
     sized_defaults=lambda nodes: {"gossip_nodes": nodes // 2} if nodes // 2 > 3 else {},
     settings=_FLAGS,
-    agent_settings={"advertise_addr": "advertise-address"},
+    agent_settings={
+        "advertise_addr": "advertise-address",
+        "randomize_node_name": "randomize_node_name",
+    },
     not_simulated=("cluster.tls_config", "clustertls"),
+    backing=Backing("Alertmanager", "0.25.0", "Membership and the traffic of updates"),
+    # Source: cluster/delegate.go, handleQueueDepth.
+    gaps=(Gap("traffic", "prunes its queue to 4,096 messages every 15 minutes", "backlog"),),
+    renames=True,
+    rejoins="missing",
     layout=ConfigLayout(
         programs=("alertmanager",),
         markers=r"^(?:route|receivers)\.",
@@ -100,6 +115,11 @@ ALERTMANAGER = Product(
         flag_prefix="cluster",
         flags={flag: name for name, flag in _FLAGS.items()},
         zero_is_default=("reconnect_timeout",),
+        implied=(Implied(by=r"^cluster\.peer-name=.", settings={"randomize_node_name": False}),),
+        parts={r"^cluster\.(?!local$)|\bclustertls\b": "gossip"},
+        # Names, addresses, and the delays of notifications.
+        harmless=r"^cluster\.(?:\w+_address\w*|peer|peer_name|label)$"
+        r"|^cluster\.(?:peer|peers_resolve|settle)_timeout$",
     ),
     joining=Joining(
         port=9094,

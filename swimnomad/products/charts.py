@@ -1,8 +1,7 @@
 """The Helm charts whose values swimnomad can name.
 
-Source: the `values.yaml` and templates of hashicorp/consul-k8s (charts/consul), grafana/loki
-(production/helm/loki), grafana-community/helm-charts, prometheus-community/helm-charts and
-bitnami/charts, as of August 2026.
+Source: the `values.yaml` and templates of hashicorp/consul-k8s (charts/consul),
+grafana-community/helm-charts, prometheus-community/helm-charts and bitnami/charts, as of 2026.
 """
 
 from swimnomad.base.values import Value
@@ -46,7 +45,7 @@ CHARTS = (
         sets_strategy=False,
         pairs_leave_with_min_quorum=True,
     ),
-    Chart(name="loki", reference="grafana/loki"),
+    Chart(name="loki", reference="grafana-community/loki"),
     Chart(
         name="tempo-distributed",
         reference="grafana-community/tempo-distributed",

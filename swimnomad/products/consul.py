@@ -19,6 +19,7 @@ from swimnomad.products.agent_settings import (
     SNAPSHOT_TYPES,
     AgentDefaults,
 )
+from swimnomad.products.gaps import ENDLESS_ELECTIONS, Area, Gap
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import (
     BOLT_SYNCS,
@@ -30,10 +31,11 @@ from swimnomad.products.launch import (
     NodeSetup,
     QueueSource,
 )
+from swimnomad.products.layout import ConfigLayout
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import (
     REUNITE_RAFT,
-    ConfigLayout,
+    Backing,
     Earlier,
     Product,
     ProductHints,
@@ -121,16 +123,36 @@ _LAUNCHER = Launcher(
     changes={"disable_update_check": "true"},
     syncs_per_write=BOLT_SYNCS,
     version_path="Config.Version",
+    version_argument="version",
     key_values="http://{address}:8500/v1/kv",
 )
 
 _ENCRYPTION_KEYS = {"encrypt": "encrypt", **{own: name for name, own in _VERIFY.items()}}
+_ASSUMED = {
+    **dict.fromkeys(("non_voting_server", "read_replica"), "false"),
+    "retry_interval": "30s",
+    "retry_max": "0",
+    "raft_snapshot_threshold": "16384",
+    "raft_snapshot_interval": "30s",
+    "raft_trailing_logs": "10240",
+    "performance.rpc_hold_timeout": "7s",
+    "performance.leave_drain_time": "5s",
+    **AUTOPILOT_NOT_SIMULATED,
+}
 _NOT_SIMULATED = (
     *("leave_on_terminate", "skip_leave_on_interrupt"),
-    *("retry_interval", "retry_max", "advertise_reconnect_timeout", "serf_lan_allowed_cidrs"),
-    *("non_voting_server", "read_replica", "segments"),
-    *("raft_snapshot_threshold", "raft_snapshot_interval", "raft_trailing_logs"),
-    *("performance.rpc_hold_timeout", "performance.leave_drain_time", *AUTOPILOT_NOT_SIMULATED),
+    *("advertise_reconnect_timeout", "serf_lan_allowed_cidrs", "segments", *_ASSUMED),
+)
+_PARTS: Mapping[str, Area] = {
+    r"^performance\.leave_drain_time$|^\w*leave_on_": "leaves",
+    r"^(?:retry_(?:interval|max|join)|start_join|join|rejoin|server_rejoin_age_max)$": "joins",
+    r"^(?:raft_|autopilot\.|performance\.|non_voting_server$|read_replica$)": "raft",
+    r"^(?:gossip_lan\.|serf_lan|segments?\b|advertise_reconnect_timeout$)": "gossip",
+}
+_HARMLESS = (
+    # The scenario says how a node stops, and whom it joins.
+    r"^(?:leave_on_terminate|skip_leave_on_interrupt|retry_join|start_join|join)$",
+    r"^serf_lan(?:_bind|_port)?$|^raft_(?:logstore|boltdb)\.|^performance\.(?:grpc_|enable_xds)",
 )
 _BITNAMI_COMMAND = (
     "consul agent -${CONSUL_AGENT_MODE:-server} -data-dir=/bitnami/consul"
@@ -153,6 +175,9 @@ _LAYOUT = ConfigLayout(
         **{f"{block}.{name}": name for name, block in _BLOCKS.items()},
     },
     zero_is_default=("reconnect_timeout", "raft_protocol"),
+    parts=_PARTS,
+    harmless="|".join(_HARMLESS),
+    assumed=_ASSUMED,
 )
 
 _DEV_CONFIG = """
@@ -212,7 +237,12 @@ _WAN_TAGS = {
     "expect": "3",
 }
 """Source: consul v1.7.3, agent/consul/server_serf.go, setupSerf."""
-_LEAVE_STORM = "then rebroadcasts the leave without end (hashicorp/serf#606)"
+_LEAVE_STORM = Gap(
+    "traffic",
+    "rebroadcasts the second leave of a member without end (hashicorp/serf#606)",
+    "second-leave",
+    only_adds_load=True,
+)
 
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
@@ -249,20 +279,28 @@ CONSUL = Product(
     hold_time=7.0,
     # A server leaves the WAN pool, then the LAN pool, and then waits for `leave_drain_time`.
     shutdown=Shutdown(
-        setting="leave_on_terminate", clients_leave=True, announced_after=4.0, leave_time=12.0
+        setting="leave_on_terminate",
+        clients_leave=True,
+        announced_after=4.0,
+        wan_leave_time=4.3,
+        drain_time=5.0,
     ),
     # Source: agent/agent.go, checkServerLastSeen.
     rejoin_limit=RejoinLimit(setting="server_rejoin_age_max", file="server_metadata.json"),
     earlier=(
+        Earlier(before="1.22", limits_events=False),  # hashicorp/consul#22836
+        Earlier(since="1.13", before="1.13.4", bug=ENDLESS_ELECTIONS),
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.11", force_leaves_wan=False),  # hashicorp/consul#11722
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
         Earlier(before="1.9", removes_dead_singly=False),
-        Earlier(since="1.8", before="1.8.1", second_leave_bug=_LEAVE_STORM),  # consul#8343
-        Earlier(before="1.7.5", second_leave_bug=_LEAVE_STORM),
+        Earlier(since="1.8", before="1.8.1", bug=_LEAVE_STORM),  # consul#8343
+        Earlier(before="1.7.5", bug=_LEAVE_STORM),
         Earlier(before="1.0", agent_defaults={"raft_protocol": 2}),  # hashicorp/consul#3477
     ),
     oldest_version="1.7",
+    backing=Backing("Consul", "1.7.3", "Gossip, elections and Autopilot"),
+    event_bytes_max=300,
     wan_profile="wan",
     profile_defaults={"wan": _WAN_DEFAULTS},
     not_simulated=_NOT_SIMULATED,
@@ -337,6 +375,8 @@ CONSUL_WAN = Product(
         _LAYOUT,
         blocks=("gossip_wan",),
         keys={**_ENCRYPTION_KEYS, "reconnect_timeout_wan": "reconnect_timeout"},
+        parts={r"^retry_(?:interval|max)_wan$": "joins", r"^(?:gossip_wan\.|serf_wan_a)": "gossip"},
+        assumed={"retry_interval_wan": "30s", "retry_max_wan": "0"},
     ),
     serf=True,
     syntax=_syntax,

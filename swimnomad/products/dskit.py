@@ -2,9 +2,8 @@
 
 Source: grafana/dskit, kv/memberlist/memberlist_client.go, RegisterFlagsWithPrefix and
 buildMemberlistConfig; grafana/tempo, cmd/tempo/app/config.go, RegisterFlagsAndApplyDefaults;
-grafana/mimir, the release notes of 2.17 and pkg/ingester/ingester_ring.go. For the Helm charts:
-grafana-community/helm-charts, charts/loki and charts/tempo-distributed, and grafana/mimir,
-operations/helm/charts/mimir-distributed with pull request 16332.
+grafana/mimir, the release notes of 2.17, pkg/ingester/ingester_ring.go and
+pkg/distributor/query.go.
 """
 
 from collections.abc import Iterator, Mapping
@@ -12,13 +11,22 @@ from typing import Any
 
 import msgspec
 
-from swimnomad.products.agent_settings import DSKIT_TYPES, RING_TYPES, AgentDefaults
+from swimnomad.products.agent_settings import AgentDefaults
+from swimnomad.products.dskit_layouts import (
+    LIFECYCLER,
+    LOKI_LAYOUT,
+    MIMIR_LAYOUT,
+    MIMIR_RING,
+    NOT_SIMULATED,
+    TEMPO_LAYOUT,
+)
 from swimnomad.products.joining import Fact, Joining
+from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeSetup, RingSource
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import (
     WITHOUT_RECONNECT,
-    ConfigLayout,
-    HelmChart,
+    Backing,
+    Earlier,
     Ingesters,
     Product,
     ProductHints,
@@ -29,9 +37,12 @@ from swimnomad.protocol.serf.config import UpdateRules
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
 
+_REDIAL_TIME = 5.0
+"""The default of `connect_backoff_max_delay`. Source: grafana/dskit, grpcclient/grpcclient.go."""
+
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
-    layout = product.layout or _LAYOUT
+    layout = product.layout or LOKI_LAYOUT
     paths = {name: path.removeprefix("*.") for path, name in reversed(list(layout.keys.items()))}
     document: dict[str, Any] = {}
     for name, value in changed.items():
@@ -52,55 +63,73 @@ def _yaml_lines(block: Mapping[str, object], indent: str) -> Iterator[str]:
             yield f"{indent}{key}: {bare(value)}\n"
 
 
-_IN_RING = ("heartbeat_timeout", "replication_factor", "zone_awareness_enabled")
-"""The settings that Loki and Tempo have in the lifecycler's `ring`. The others are beside it."""
-_LIFECYCLER_KEYS = {
-    f"*.ingester.lifecycler.{'ring.' * (name in _IN_RING)}{name}": name for name in RING_TYPES
-}
-_BLOCKS = ("memberlist", "memberlistconfig", "extramemberlistconfig")  # Two from Loki's chart.
-_NAME_KEYS = {f"*.{block}.randomize_node_name": "randomize_node_name" for block in _BLOCKS}
+def _launch(node: NodeSetup, ring: str, *arguments: str) -> Launch:
+    """Start a node in its data directory. `ring` is the prefix of its lifecycler's flags."""
+    config = node.directory / "config.yaml"
+    # The scenario's own path may be anywhere on this machine.
+    tokens = [f"{ring}tokens-file-path=tokens"] if "tokens_file_path" in node.gossip else []
+    joins = [f"-memberlist.join={seed}" for seed in node.seeds]
+    common = [f"-config.file={config}", f"-memberlist.nodename={node.name}", *joins, *tokens]
+    return Launch([*common, *arguments], {config: node.gossip or "{}\n"}, node.data)
 
-_LAYOUT = ConfigLayout(
-    programs=("loki",),
-    images={"grafana-loki": "loki"},  # Bitnami's name, as for Mimir and Tempo.
-    markers=r"^auth_enabled$|^(?:schema_config|loki)\.",
-    blocks=_BLOCKS,
-    keys={
-        **_NAME_KEYS,
-        **_LIFECYCLER_KEYS,
-        "*.common.replication_factor": "replication_factor",
-        "*.commonconfig.replication_factor": "replication_factor",  # In Loki's chart.
-        **{f"*.common.ring.{name}": name for name in RING_TYPES},
-    },
-    other_flags={
-        "ingester.heartbeat-period": "heartbeat_period",
-        "ring.heartbeat-timeout": "heartbeat_timeout",
-        "ingester.num-tokens": "num_tokens",
-        "distributor.replication-factor": "replication_factor",
-        "distributor.zone-awareness-enabled": "zone_awareness_enabled",
-        "ingester.unregister-on-shutdown": "unregister_on_shutdown",
-    },
-    flag_prefix="memberlist",
-    flags={
-        "gossip-interval": "gossip_interval",
-        "gossip-nodes": "gossip_nodes",
-        "retransmit-factor": "retransmit_mult",
-        "pullpush-interval": "push_pull_interval",
-        "stream-timeout": "tcp_timeout",
-        "gossip-to-dead-nodes-time": "gossip_to_the_dead_time",
-        "dead-node-reclaim-time": "dead_node_reclaim_time",
-        "compression-enabled": "compression",
-        "rejoin-interval": "reconnect_interval",
-        "randomize-node-name": "randomize_node_name",
-        "cluster-label-verification-disabled": "accept_any_label",
-        **{name.replace("_", "-"): name for name in TCP_TYPES},
-    },
-    chart=HelmChart(
-        name="loki",
-        defaults={"reconnect_interval": 90.0},
-        unless=r"\bloki\.(?:config$|memberlistconfig\.)",
+
+def _launch_dskit(node: NodeSetup) -> Launch:
+    identity = f"-ingester.lifecycler.ID={node.name}", f"-ingester.availability-zone={node.zone}"
+    return _launch(node, "-ingester.", f"-addr={node.host}", *identity)
+
+
+_MIMIR_CHANGES = {
+    "target": "distributor,ingester,querier",
+    "auth.multitenancy-enabled": "false",
+    "distributor.influx-endpoint-enabled": "true",
+    "usage-stats.enabled": "false",
+}
+
+
+def _launch_mimir(node: NodeSetup) -> Launch:
+    components = _MIMIR_CHANGES["target"].split(",")
+    flags = {
+        **_MIMIR_CHANGES,
+        **{f"{component}.ring.instance-addr": node.host for component in components},
+        **{f"{component}.ring.instance-id": node.name for component in components},
+        "ingester.ring.instance-availability-zone": node.zone,
+        "memberlist.advertise-addr": node.host,
+    }
+    return _launch(node, "-ingester.ring.", *(f"-{name}={text}" for name, text in flags.items()))
+
+
+_DSKIT_LAUNCHER = Launcher(
+    binaries=("dskit-node",),
+    title="dskit-node from examples/dskit",
+    launch=_launch_dskit,
+    port=7946,
+    pool="dskit",
+    members=MemberSource(),
+    ring=RingSource(
+        page="http://{address}:3100/ring",
+        write="http://{address}:3100/push",
+        read="http://{address}:3100/query",
     ),
 )
+_MIMIR_LAUNCHER = Launcher(
+    binaries=("mimir",),
+    launch=_launch_mimir,
+    port=7946,
+    pool="mimir",
+    members=MemberSource(),
+    ring=RingSource(
+        page="http://{address}:8080/ingester/ring",
+        write="http://{address}:8080/api/v1/push/influx/write",
+        read="http://{address}:8080/prometheus/api/v1/query?query=absent_series",
+    ),
+    changes=_MIMIR_CHANGES,
+    version_argument="-version",
+)
+
+
+def _named(*settings: str) -> dict[str, str]:
+    return {name: name for name in ("advertise_addr", "randomize_node_name", *settings)}
+
 
 _LOGS = LogFormat(
     marks=r"memberlist_(?:logger|client)\.go|TCPTransport|caller=log\.go:\d+ level="
@@ -142,13 +171,9 @@ DSKIT = Product(
         "accept_any_label": "cluster_label_verification_disabled",
         **{name: name for name in TCP_TYPES},
     },
-    agent_settings={name: name for name in ("advertise_addr", *DSKIT_TYPES)},
-    not_simulated=(
-        *("tls_enabled", "zone_aware_routing.enabled", "compression_algorithm"),
-        *("received_messages_queue_size", "rejoin_seed_nodes"),
-        *("min_join_backoff", "max_join_backoff", "max_join_retries", "leave_timeout"),
-    ),
-    note="Only the ingesters' ring was simulated; the rings of other components add traffic.",
+    agent_settings=_named(*LIFECYCLER, "autoforget_unhealthy"),
+    not_simulated=NOT_SIMULATED,
+    backing=Backing("dskit", "of September 2026", "Gossip and the ring"),
     # Source: kv/memberlist/memberlist_client.go, MergeRemoteState and buildMemberlistConfig.
     updates=UpdateRules(
         keeps_updates=True,
@@ -159,16 +184,20 @@ DSKIT = Product(
     ),
     dskit=True,
     features=("ring",),
+    renames=True,
+    rejoins="all",
+    launcher=_DSKIT_LAUNCHER,
     ingesters=Ingesters(
         directory_at=(
             ("ingester.wal.dir", "-ingester.wal-dir"),
             ("common.path_prefix", "-common.path-prefix"),
         ),
         flush_on_stop_at=("ingester.wal.flush_on_shutdown", "-ingester.flush-on-shutdown"),
+        redial_time=_REDIAL_TIME,
     ),
     packets="tcp",
     syntax=_syntax,
-    layout=_LAYOUT,
+    layout=LOKI_LAYOUT,
     logs=_LOGS,
     api_name="dskit:LOKI_API",
     joining=Joining(
@@ -220,27 +249,11 @@ MIMIR = msgspec.structs.replace(
         "max_concurrent_writes": 5,
         "acquire_writer_timeout": 1.0,
     },
-    agent_defaults=AgentDefaults(heartbeat_period=15.0),
-    layout=msgspec.structs.replace(
-        _LAYOUT,
-        programs=("mimir",),
-        images={"grafana-mimir": "mimir"},
-        markers=r"^multitenancy_enabled$|^(?:blocks_storage|mimir)\.",
-        keys={**_NAME_KEYS, **{f"*.ingester.ring.{name}": name for name in RING_TYPES}},
-        other_flags={f"ingester.ring.{name.replace('_', '-')}": name for name in RING_TYPES},
-        chart=HelmChart(
-            name="mimir-distributed",
-            defaults={
-                "reconnect_interval": 60.0,
-                "compression": False,
-                "num_tokens": 512,
-                "unregister_on_shutdown": False,
-                "zone_awareness_enabled": True,
-            },
-            unless=r"\bmimir\.config$",
-            is_zone_aware=True,
-        ),
-    ),
+    agent_defaults=AgentDefaults(heartbeat_period=15.0, readiness_check_ring_health=False),
+    agent_settings=_named(*MIMIR_RING, "ingest_storage"),
+    layout=MIMIR_LAYOUT,
+    launcher=_MIMIR_LAUNCHER,
+    backing=Backing("Mimir", "3.2.8", "Gossip and the ring without Kafka"),
     hints=DSKIT.hints._replace(http_port=8080),
     ingesters=Ingesters(
         directory_at=(("blocks_storage.tsdb.dir", "-blocks-storage.tsdb.dir"),),
@@ -249,6 +262,9 @@ MIMIR = msgspec.structs.replace(
             "-blocks-storage.tsdb.flush-blocks-on-shutdown",
         ),
         flush_path="/ingester/flush",
+        are_read_while_leaving=False,
+        hedging_flag="-querier.minimize-ingester-requests-hedging-delay",
+        redial_time=_REDIAL_TIME,
     ),
     api_name="dskit:MIMIR_API",
 )
@@ -265,24 +281,29 @@ TEMPO = msgspec.structs.replace(
         "retransmit_mult": 2,
         "compression": False,
     },
-    agent_defaults=AgentDefaults(heartbeat_timeout=300.0, replication_factor=1),
-    layout=msgspec.structs.replace(
-        _LAYOUT,
-        programs=("tempo",),
-        images={"grafana-tempo": "tempo"},
-        keys={**_NAME_KEYS, **_LIFECYCLER_KEYS},
-        markers=r"^(?:auth|multitenancy)_enabled$"
-        r"|^(?:storage\.trace|distributor\.receivers|tempo|traces)\.",
-        chart=HelmChart(
-            name="tempo-distributed",
-            defaults={"tcp_timeout": 10.0, "packet_dial_timeout": 5.0},
-            unless=r"^(?:config|replicas)$|^tempo\.(?:retention|receivers|storage)\b",
+    # Tempo 3 writes to Kafka, and its live-stores have the place of the ingesters.
+    agent_defaults=AgentDefaults(
+        ingest_storage=True, num_tokens=1, replication_factor=1, readiness_check_ring_health=False
+    ),
+    agent_settings=_named(*LIFECYCLER),
+    earlier=(
+        Earlier(
+            before="3.0",
+            agent_defaults={
+                "ingest_storage": False,
+                "heartbeat_timeout": 300.0,
+                "num_tokens": 128,
+                "readiness_check_ring_health": True,
+            },
         ),
     ),
+    layout=TEMPO_LAYOUT,
+    launcher=None,
     hints=DSKIT.hints._replace(http_port=3200),
     ingesters=Ingesters(
         directory_at=(("storage.trace.wal.path", "-storage.trace.wal.path"),),
         flush_on_stop_at=("ingester.flush_all_on_shutdown",),
+        redial_time=_REDIAL_TIME,
     ),
     api_name="dskit:TEMPO_API",
 )

@@ -10,8 +10,8 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.values import Value
-from swimnomad.products.state import load_definition
 from swimnomad.protocol.cluster_events import QueueName
+lazy from swimnomad.products.state import load_definition
 lazy from swimnomad.products.state.views import Member
 
 SERF_QUEUE_STATS: Mapping[QueueName, str] = {"intents": "intent_queue", "events": "event_queue"}
@@ -74,6 +74,16 @@ class QueueSource(NodeRequest, frozen=True, kw_only=True):
         return cls(url=request.url, command=request.command, paths=paths)
 
 
+class RingSource(Value, frozen=True, kw_only=True):
+    """The URLs with which a node's copy of the ingesters' ring is read, and put to the test."""
+
+    page: str
+    """dskit's status page of the ring."""
+    write: str
+    """It takes a POST in InfluxDB's line protocol."""
+    read: str
+
+
 def depths_in(values: Mapping[QueueName, object]) -> dict[QueueName, int]:
     """Return those of a reply's values that are a queue depth, as a number or as its text."""
     texts = {name: str(value) for name, value in values.items()}
@@ -107,6 +117,7 @@ class NodeSetup(Value, frozen=True, kw_only=True):
     region: str
     """The Nomad region, if the pool includes Nomad servers or swimnomad agents."""
     journal: Path | None
+    zone: str = ""
 
 
 class Launch(Value, frozen=True):
@@ -114,6 +125,8 @@ class Launch(Value, frozen=True):
 
     arguments: Sequence[str]
     files: Mapping[Path, str] = msgspec.field(default_factory=dict)
+    directory: Path | None = None
+    """The working directory, if the program writes there."""
 
 
 class Launcher(Value, frozen=True, kw_only=True, eq=False):
@@ -125,6 +138,8 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
 
     binaries: tuple[str, ...]
     """The names to look for on PATH; empty for this installation's own agent."""
+    title: str = ""
+    """The program's name in messages, if it is only a substitute for the product."""
     launch: Callable[[NodeSetup], Launch]
     port: int
     """The gossip port."""
@@ -135,6 +150,7 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     """The name of `parse_members` in the package `state`, such as `consul:parse_members`."""
     leader: LeaderSource | None = None
     queues: tuple[QueueSource, ...] = ()
+    ring: RingSource | None = None
     requests: Mapping[str, NodeRequest] = msgspec.field(default_factory=dict)
     """The request for each supported step; URLs get a PUT. Without `leave`, SIGTERM is sent."""
     features: frozenset[str] = frozenset()
@@ -146,7 +162,9 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     syncs_per_write: int = 1
     """The number of fsync calls with which the program appends to its Raft log."""
     version_path: str = ""
-    """The JSON path of the version in the reply of `leader`. `BINARY version` prints it too."""
+    """The JSON path of the version in the reply of `leader`."""
+    version_argument: str = ""
+    """The argument with which the program only prints its version."""
     key_values: str = ""
     """The URL of Consul's key-value API, which `write` then uses in place of ACL tokens."""
 

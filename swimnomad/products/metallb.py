@@ -7,8 +7,9 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.products.go_libraries import MEMBERLIST
+from swimnomad.products.layout import ConfigLayout
 from swimnomad.products.log_format import LogFormat
-from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
+from swimnomad.products.product import Product, ProductHints, Profile
 from swimnomad.products.syntax import plain
 
 _FIELDS = {
@@ -50,6 +51,10 @@ METALLB = Product(
         keys={field.lower(): name for name, field in _FIELDS.items()},
         is_complete=True,
         negated=("disabletcppings",),
+        parts={r"^(?:handoffqueuedepth|queuecheckinterval)$": "gossip"},
+        # The second only sets how often a metric is sampled.
+        harmless=r"^queuecheckinterval$",
+        assumed={"handoffqueuedepth": "1024"},
     ),
     syntax=_syntax,
     logs=_LOGS,

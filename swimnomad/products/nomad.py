@@ -12,6 +12,7 @@ from swimnomad.products.agent_settings import (
     HEARTBEAT_TYPES,
     AgentDefaults,
 )
+from swimnomad.products.gaps import ENDLESS_ELECTIONS
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import (
     BOLT_SYNCS,
@@ -23,10 +24,11 @@ from swimnomad.products.launch import (
     NodeSetup,
     QueueSource,
 )
+from swimnomad.products.layout import ConfigLayout
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import (
     REUNITE_RAFT,
-    ConfigLayout,
+    Backing,
     Earlier,
     Product,
     ProductHints,
@@ -109,6 +111,7 @@ NOMAD_LAUNCHER = Launcher(
     features=frozenset({"encrypt", "write", "no-lost-writes"}),
     syncs_per_write=BOLT_SYNCS,
     version_path="member.Tags.build",
+    version_argument="version",
     changes={"disable_update_check": "true", **{f"consul.{name}": "false" for name in _CONSUL_OFF}},
     leave_setting="leave_on_terminate",
 )
@@ -158,6 +161,30 @@ _LOGS = LogFormat(
     ),
 )
 
+_ASSUMED = {
+    **dict.fromkeys(("server.server_join.retry_interval", "server.retry_interval"), "30s"),
+    **dict.fromkeys(("server.server_join.retry_max", "server.retry_max"), "0"),
+    "server.non_voting_server": "false",
+    "server.raft_snapshot_threshold": "8192",
+    "server.raft_snapshot_interval": "120s",
+    "server.raft_trailing_logs": "10240",
+    **AUTOPILOT_NOT_SIMULATED,
+}
+NOMAD_LAYOUT = ConfigLayout(
+    programs=("nomad",),
+    markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
+    keys=NOMAD_KEYS,
+    zero_is_default=ZERO_IS_DEFAULT,
+    parts={
+        r"^leave_on_": "leaves",
+        r"^(?:server\.)?(?:server_join\.|retry_|start_join$|rejoin$)": "joins",
+        r"^(?:server\.)?(?:raft_|non_voting_server$|redundancy_zone$)|^autopilot\.": "raft",
+    },
+    # The scenario says how a node stops, and whom it joins.
+    harmless=r"^leave_on_(?:interrupt|terminate)$|(?:retry|start)_join$|\braft_(?:logstore|boltdb)",
+    assumed=_ASSUMED,
+)
+
 NOMAD = Product(
     name="nomad",
     title="Nomad",
@@ -165,13 +192,8 @@ NOMAD = Product(
     defaults={"reconnect_timeout": 72 * 3600.0},
     agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
     agent_settings={name: name for name in NOMAD_BLOCKS},
-    not_simulated=(
-        *("leave_on_interrupt", "leave_on_terminate"),
-        *("server.server_join.retry_interval", "server.server_join.retry_max"),
-        *("server.retry_interval", "server.retry_max", "server.non_voting_server"),
-        *("server.raft_snapshot_threshold", "server.raft_snapshot_interval"),
-        *("server.raft_trailing_logs", *AUTOPILOT_NOT_SIMULATED),
-    ),
+    not_simulated=("leave_on_interrupt", "leave_on_terminate", *_ASSUMED),
+    backing=Backing("Nomad", "1.11.3", "Gossip, elections and Autopilot"),
     clients_gossip=False,
     transfers_leadership=False,
     has_raft=True,
@@ -182,6 +204,8 @@ NOMAD = Product(
         Earlier(before="1.5", fixed={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
         # hashicorp/nomad#14441
         Earlier(before="1.4", keeps_raft_stats=False, removes_dead_singly=False),
+        Earlier(since="1.4", before="1.4.2", bug=ENDLESS_ELECTIONS),
+        Earlier(since="1.3.3", before="1.3.7", bug=ENDLESS_ELECTIONS),
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
     oldest_version="1.0",
@@ -189,12 +213,7 @@ NOMAD = Product(
     join_retry=30.0,
     shutdown=Shutdown(setting="leave_on_terminate"),
     syntax=_syntax,
-    layout=ConfigLayout(
-        programs=("nomad",),
-        markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
-        keys=NOMAD_KEYS,
-        zero_is_default=ZERO_IS_DEFAULT,
-    ),
+    layout=NOMAD_LAYOUT,
     joining=_JOINING,
     has_nomad_core=True,
     needs_more="",

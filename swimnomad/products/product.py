@@ -10,10 +10,11 @@ from swimnomad.base.suggestions import did_you_mean
 from swimnomad.base.values import Value
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import AgentDefaults
+from swimnomad.products.gaps import Gap
 from swimnomad.products.joining import Joining, Places
 from swimnomad.products.launch import Launcher
+from swimnomad.products.layout import ConfigLayout
 from swimnomad.products.log_format import LogFormat
-from swimnomad.products.state import load_definition
 from swimnomad.protocol.gossip_settings import (
     LIFEGUARD,
     LIFEGUARD_PARTS,
@@ -25,6 +26,7 @@ from swimnomad.protocol.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
 from swimnomad.protocol.swim.config import PROFILES
+lazy from swimnomad.products.state import load_definition
 lazy from swimnomad.products.state.api import StateApi
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
@@ -48,8 +50,10 @@ class Earlier(Value, frozen=True, kw_only=True):
     agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     fixed: Mapping[str, object] = msgspec.field(default_factory=dict)
     """The agent settings that these versions ignore, each with the value that applies."""
-    second_leave_bug: str = ""
-    """What these versions do once a member has left twice. It is not simulated."""
+    bug: Gap | None = None
+    """A bug of these versions that is not simulated."""
+    limits_events: bool = True
+    """False if these versions lack the product's `event_bytes_max`."""
     transfers_leadership: bool = True
     """False if these versions never transfer leadership on a graceful leave."""
     keeps_raft_stats: bool = True
@@ -84,8 +88,15 @@ class Shutdown(Value, frozen=True, kw_only=True):
     """Whether that setting is on by default for nodes that are not servers."""
     announced_after: float = 1.0
     """Seconds that a leaving server needs before its peers have been notified."""
-    leave_time: float = 0.0
-    """Seconds until a leaving server exits, if that takes longer than in the simulator."""
+    wan_leave_time: float = 0.0
+    """Seconds in which a server leaves the WAN pool, before it leaves the LAN pool."""
+    drain_time: float = 0.0
+    """Seconds for which a server keeps running after it has left, as does its Raft."""
+
+    @property
+    def leave_time(self) -> float:
+        """Seconds until a leaving server exits, if it has two pools that take equally long."""
+        return 2 * self.wan_leave_time + self.drain_time
 
 
 class RejoinLimit(Value, frozen=True, kw_only=True):
@@ -107,51 +118,21 @@ class Ingesters(Value, frozen=True, kw_only=True):
     flush_on_stop_at: Places
     flush_path: str = "/flush"
     """The HTTP endpoint that starts a flush."""
+    are_read_while_leaving: bool = True
+    """Whether queries use an entry that is `LEAVING`."""
+    hedging_flag: str = ""
+    """If a query asks only as many as it needs, the flag that limits its wait for one of them."""
+    redial_time: float = 0.0
+    """The longest wait, in seconds, before a client connects again to one that was unreachable."""
 
 
-class HelmChart(Value, frozen=True, kw_only=True):
-    """The settings that a product's Helm chart adds, which a values file does not show."""
+class Backing(Value, frozen=True):
+    """The real program with which the simulated behaviour of a product was compared."""
 
-    name: str
-    defaults: Mapping[str, object]
-    unless: str
-    """A regular expression for dotted keys that replace the defaults or are of another chart."""
-    is_zone_aware: bool = False
-    """Whether by default it starts at least one ingester in each zone."""
-
-
-class ConfigLayout(Value, frozen=True, kw_only=True):
-    """The gossip-related parts of a product's files and flags. Keys are in lower case."""
-
-    programs: tuple[str, ...]
-    """Program names that suggest the product in a file's name or text."""
-    markers: str
-    """A regular expression for dotted keys that are typical of the product; each match counts."""
-    blocks: tuple[str, ...] = ()
-    """The blocks, at any depth, that hold settings under the product's own names."""
-    is_closed: bool = False
-    """Whether the blocks can hold nothing but settings."""
-    keys: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """Keys outside the blocks, each with swimnomad's name for its setting. A key is a dotted path
-    from the top level, or `*.` and the end of a path for any depth."""
-    is_complete: bool = False
-    """Whether a file must have all `keys`: a missing duration is an error, anything else is 0."""
-    negated: tuple[str, ...] = ()
-    """The keys that turn their setting off."""
-    flag_prefix: str = ""
-    """The common prefix of the gossip flags, without dashes."""
-    flags: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """The flags without their prefix, each with swimnomad's name for its setting."""
-    other_flags: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """Like `flags`, for the full names of flags that lack the prefix."""
-    profile: str = ""
-    """The default of the `profile` key, if the product has that key."""
-    zero_is_default: tuple[str, ...] = ()
-    """The settings for which 0 selects the default."""
-    chart: HelmChart | None = None
-    images: Mapping[str, str] = msgspec.field(default_factory=dict)
-    """What an image runs, if its name does not say. A key is a regular expression for the end of
-    its repository. A value is the start of a command line, and may have variables."""
+    program: str
+    version: str
+    topics: str
+    """What was compared, as the plural subject of a sentence."""
 
 
 REUNITE_RAFT = (
@@ -262,6 +243,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """The first version that refuses to start with Raft protocol 2."""
     note: str = ""
     """What every result assumes about the product."""
+    gaps: tuple[Gap, ...] = ()
+    """What all of its versions do, and is not simulated."""
+    backing: Backing | None = None
+    """None if its behaviour follows only from its source code."""
     app_gossip: str = ""
     """What its members gossip besides membership, and is not simulated; empty if nothing."""
     updates: UpdateRules = UpdateRules()
@@ -270,6 +255,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """What it puts before the name of a user event."""
     event_payload: Callable[[str, bytes, bytes], bytes] | None = None
     """Returns the payload that it sends for a name, the user's payload and 16 random bytes."""
+    event_bytes_max: int = 0
+    """Its own limit on the payload of a user event; 0 if it has only Serf's."""
     has_cpu_estimate: bool = False
     """Whether `sim/cpu_limit.py` predicts the real program's CPU time within a factor of 1.5."""
     serf: bool = False
@@ -279,6 +266,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     dskit: bool = False
     """Whether it is built on Grafana's dskit, with its hash rings, flags and packet writers."""
     ingesters: Ingesters | None = None
+    renames: bool = False
+    """Whether a node takes a new member name at each start, with `randomize_node_name`."""
+    rejoins: Literal["", "all", "missing"] = ""
+    """Which seeds a node joins at each `reconnect_interval`; empty for Serf's reconnect loop."""
     packets: Literal["udp", "tcp"] = "udp"
     """The transport of probes and gossip."""
     compat: Literal["safe", "upstream"] = "upstream"
@@ -364,6 +355,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """Return `keeps_raft_stats` for a version."""
         earlier = self.differences(version)
         return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
+
+    def event_limit(self, version: str = "") -> int:
+        """Return `event_bytes_max` for a version."""
+        return self.event_bytes_max * all(one.limits_events for one in self.differences(version))
 
     def wan_force_leave_needs(self, version: str) -> str:
         """Return the first release that can force-leave a server of another datacenter.

@@ -91,8 +91,10 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         found = {*launcher.requests, *launcher.features} if launcher else set()
         if launcher and launcher.queues:
             found.add("queues")
+        if launcher and launcher.ring:
+            found |= {"ring-quorum", "unhealthy-entries"}
         if leader:
-            found |= {"raft", "leader", *(["peers"] if leader.peers else [])}
+            found |= {"raft", "leader", "leader-changes", *(["peers"] if leader.peers else [])}
         return frozenset(found)
 
     @property

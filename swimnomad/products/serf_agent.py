@@ -16,8 +16,9 @@ from swimnomad.products.launch import (
     NodeSetup,
     QueueSource,
 )
+from swimnomad.products.layout import ConfigLayout
 from swimnomad.products.log_format import SIGNALLED, LogFormat
-from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
+from swimnomad.products.product import Backing, Product, ProductHints, Profile
 from swimnomad.products.syntax import plain
 
 _PORT = 7946
@@ -101,6 +102,7 @@ SERF_AGENT = Product(
         *("query_size_limit", "query_response_size_limit", "user_event_size_limit"),
     ),
     join_retry=30.0,
+    backing=Backing("Serf", "0.9.4", "Membership, events and queries"),
     layout=ConfigLayout(
         programs=("serf",),
         markers=r"^(?:bind|node_name|discover|encrypt_key|event_handlers|rpc_addr|snapshot_path)$",
@@ -110,6 +112,20 @@ SERF_AGENT = Product(
         },
         profile="lan",
         zero_is_default=_SETTINGS,
+        parts={
+            r"^retry_(?:interval|max)|^(?:discover|replay_on_join|replay|rejoin)$": "joins",
+            r"^(?:enable_compression|disable_coordinates)$": "traffic",
+            r"^(?:disable_name_resolution|\w+_size_limit|protocol)$": "gossip",
+        },
+        assumed={
+            **dict.fromkeys(("disable_name_resolution", "disable_coordinates"), "false"),
+            **dict.fromkeys(("query_size_limit", "query_response_size_limit"), "1024"),
+            "user_event_size_limit": "512",
+            "replay_on_join": "false",
+            "retry_interval": "30s",
+            "retry_max_attempts": "0",
+            "protocol": "5",
+        },
     ),
     joining=Joining(
         addresses_at=("start_join", "retry_join", "-join", "-retry-join"),

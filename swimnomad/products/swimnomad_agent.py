@@ -12,10 +12,10 @@ from swimnomad.products.nomad import (
     NOMAD_BLOCKS,
     NOMAD_KEYS,
     NOMAD_LAUNCHER,
-    ZERO_IS_DEFAULT,
+    NOMAD_LAYOUT,
     nomad_syntax,
 )
-from swimnomad.products.product import ConfigLayout, Product, Profile
+from swimnomad.products.product import Product, Profile
 from swimnomad.products.syntax import hcl_block
 from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 
@@ -65,13 +65,15 @@ SWIMNOMAD = Product(
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
     agent_defaults=AgentDefaults(rejoin_after_leave=GossipConfig().rejoin_after_leave),
     agent_settings={name: name for name in AGENT_TYPES},
-    layout=ConfigLayout(
+    layout=replace(
+        NOMAD_LAYOUT,
         programs=("swimnomad",),
         markers=r"^gossip\.",
         blocks=("gossip",),
         profile=GossipConfig().profile,
         keys={**NOMAD_KEYS, "gossip.rejoin_after_leave": "rejoin_after_leave"},
-        zero_is_default=ZERO_IS_DEFAULT,
+        parts={**NOMAD_LAYOUT.parts, r"^gossip\.(?:scale|compat)$": "gossip"},
+        assumed={**NOMAD_LAYOUT.assumed, "gossip.scale": "1", "gossip.compat": "safe"},
     ),
     not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),

@@ -14,7 +14,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.events import RunClosed, RunStarted
 from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.files.programs import check_commands_allowed, names_programs
-from swimnomad.scenario.files.stand_ins import own_agent_notes
+from swimnomad.scenario.files.stand_ins import backing_note, own_agent_notes
 from swimnomad.scenario.launching.building import DEFAULTS, RunOptions, launcher_of
 from swimnomad.scenario.results.result import Result, RunEnded
 from swimnomad.scenario.results.summary import with_notes
@@ -125,7 +125,10 @@ def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Res
     if found := scenario.attached:
         return with_notes(result, f"This ran on {found.title}.", *found.notes)
     if not names_programs(scenario):
-        return with_notes(result, *own_agent_notes(scenario, options.on))
+        notes = list(own_agent_notes(scenario, options.on))
+        if backing := backing_note(scenario.cluster, options.on):
+            result, notes = replace(result, backing=backing), [*notes, backing]
+        return with_notes(result, *notes)
     if changes := launch_changes(scenario):
         result = replace(result, settings={**(result.settings or {}), **changes})
     return with_notes(result, *program_notes(scenario))

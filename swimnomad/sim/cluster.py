@@ -68,6 +68,8 @@ class NodeSpec(Value, frozen=True):
     incarnation: int = 1
     rejoins: Literal["always", "unless-left", "never"] = "always"
     """When it joins the members that its previous process knew."""
+    joins_itself: bool = False
+    """Whether its own address is among its join addresses, so that its first join never fails."""
 
     @property
     def member_name(self) -> str:
@@ -360,7 +362,8 @@ class SimCluster:
         self.unjoined[name] = join
 
         def retry(outcome: Event) -> None:
-            if isinstance(outcome, JoinFinished) and not outcome.joined:
+            has_failed = isinstance(outcome, JoinFinished) and not outcome.joined
+            if has_failed and not self.specs[name].joins_itself:
                 at = schedule.now + self.join_retry
                 schedule.at(at, self._join_first, name, boot, join)
             else:

@@ -26,6 +26,7 @@ class Traffic:
         "skipped_acks",
         "stream_bytes_sent",
         "streams_opened",
+        "update_bytes_sent",
     )
 
     def __init__(self) -> None:
@@ -40,8 +41,14 @@ class Traffic:
         self.streams_opened = 0
         """Connection attempts, including those that were refused or blocked."""
         self.stream_bytes_sent = 0
+        self.update_bytes_sent = 0
+        """The part of `datagram_bytes_sent` that was an application's updates, if it is counted."""
         self.cross_zone_bytes_sent = 0
         """The part of `bytes_sent` that went to other zones, if the network `has_zones`."""
+
+    def count_updates(self, size: int) -> None:
+        """Add to `update_bytes_sent`."""
+        self.update_bytes_sent += size
 
     @property
     def bytes_sent(self) -> int:

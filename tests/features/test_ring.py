@@ -2,7 +2,7 @@
 
 import pytest
 
-from swimnomad.features.ring.settings import ring_settings
+from swimnomad.features.ring.quorums import failing_without_zones
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.scenario.files.loader import load_text
@@ -128,10 +128,11 @@ def test_two_stopped_ingesters_fail_requests_unless_they_share_a_zone(
     assert rollout_outcome(result) == ("failed" if outage else "passed")
 
 
-def test_quorum_that_is_lost_between_two_samples_is_noticed():
+def test_outage_starts_at_the_fault_and_not_at_the_next_sample():
     steps = "at: 1100ms, kill: [node-1, node-2]", "at: 1200ms, restart: node-1"
     (writes, _) = run(loki(), *steps, more="duration: 3s").ring_outages
-    assert (writes.subject, writes.start_s, writes.length_s) == ("writes", 1.1, pytest.approx(0.1))
+    assert (writes.subject, writes.start_s) == ("writes", 1.1)
+    assert 0.1 + 0.5 < writes.length_s < 2  # Its clients wait for about a second to connect again.
 
 
 def test_minority_of_a_partition_loses_its_quorum_and_marks_the_others_unhealthy():
@@ -163,7 +164,8 @@ def test_ring_is_down_while_all_nodes_are(fault, on):
     step = f"at: 3s, {fault}: {{target: '*', for: 20s}}"
     result = run(loki(), step, expect=["ring-quorum", "unhealthy-entries: 0"], on=on)
     assert outcomes(result) == ["failed", "failed"]
-    assert 20 <= result.ring_write_outage_s == result.ring_read_outage_s <= 24
+    # The clients of a killed ingester wait for up to 6 s before they connect again.
+    assert 20 <= result.ring_write_outage_s == result.ring_read_outage_s <= 27
     assert "writes and reads had no quorum on 4 nodes" in result.checks[0].measured
     assert result.all_down_s == pytest.approx(20)
 
@@ -229,8 +231,8 @@ def test_skipping_idle_time_keeps_the_ring_healthy_and_its_traffic(rejoin):
     ],
 )
 def test_quorum_follows_the_replication_factor(factor, listed, failing, requests):
-    settings = ring_settings({**product_named("loki").agent_values(), "replication_factor": factor})
-    assert settings.failing_requests(listed, failing, are_zones=False) == requests
+    kinds = ("writes", "reads")
+    assert [one for one in kinds if failing_without_zones(one, factor, listed, failing)] == requests
 
 
 @pytest.mark.parametrize("name", ["loki", "mimir", "tempo"])

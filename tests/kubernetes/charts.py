@@ -143,6 +143,22 @@ def mimir():
     return namespace
 
 
+def zoned_mimir():
+    """Return three zones of ingesters with the ring of the chart, and a distributor."""
+    namespace = _dskit("mimir", 8080, {"join_members": "[ring]"})
+    namespace.config_maps["config"]["main.yaml"] += (
+        "ingester:\n  ring:\n    unregister_on_shutdown: false\n    zone_awareness_enabled: true\n"
+    )
+    _component(namespace, "Deployment", "distributor", 1)
+    for zone in "abc":
+        ingester = _component(namespace, "StatefulSet", f"ingester-zone-{zone}", 2)
+        ingester.container["args"].append(f"-ingester.ring.instance-availability-zone=zone-{zone}")
+        ingester.metadata["labels"] = {"rollout-group": "ingester"}
+        ingester.metadata["annotations"] = {"rollout-max-unavailable": "50"}
+        ingester.spec.update(updateStrategy={"type": "OnDelete"}, podManagementPolicy="Parallel")
+    return namespace
+
+
 def tempo():
     settings = {"join_members": '["dns+ring:7946"]', "node_name": '""', "bind_addr": "[]"}
     settings |= {"cluster_label": "demo.prod", "stream_timeout": "10s", "rejoin_interval": "0s"}
@@ -166,7 +182,6 @@ def distributed_loki(*, replicas=1):
         ingester.mount("/var/loki", emptyDir={})
     for replies in namespace.replies.values():
         replies["/config"] = page(LOKI_CONFIG.replace("factor: 1", "factor: 3"))
-        replies["/ring"] = {"shards": [s for s in replies["/ring"]["shards"] if "zone" in s["id"]]}
     return namespace
 
 

@@ -31,7 +31,9 @@ ingester:
 memberlist:
   join_members:
   - loki-memberlist
+  rejoin_interval: 90s
 """
+TEMPO_CONFIG = LOKI_CONFIG.replace("rejoin_interval: 90s", "stream_timeout: 10s")
 
 
 def ago(seconds):
@@ -193,11 +195,25 @@ def _consul_replies(pods):
 
 def dskit_replies(pods):
     members = [{"Name": f"{pod.name}-0123abcd", "Addr": pod.address, "Port": 7946} for pod in pods]
-    shards = [{"id": pod.name, "state": "ACTIVE", "address": f"{pod.address}:9095"} for pod in pods]
-    config = page(LOKI_CONFIG)
-    pages = {"/ready": page("ready\n"), "/config": config, "/status/config": config}
-    pages["/ring"] = {"shards": shards}
+    shards = [
+        {"id": pod.name, "state": "ACTIVE", "address": f"{pod.address}:9095", "zone": _zone(pod)}
+        for pod in pods
+        if _flag(pod, "-target") in ("", "ingester", "write")
+    ]
+    pages = {"/ready": page("ready\n"), "/ring": {"shards": shards}}
+    if all("loki" in pod.workload.container["image"] for pod in pods):
+        pages["/config"] = page(LOKI_CONFIG)
+    pages["/status/config"] = page(TEMPO_CONFIG)
     return {pod.name: {"/memberlist": {"SortedMembers": members}, **pages} for pod in pods}
+
+
+def _zone(pod):
+    return _flag(pod, "availability-zone")
+
+
+def _flag(pod, ending):
+    flags = (argument.partition("=") for argument in pod.workload.container.get("args", ()))
+    return next((value for name, _, value in flags if name.endswith(ending)), "")
 
 
 def _alertmanager_replies(pods):

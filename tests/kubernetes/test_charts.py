@@ -17,11 +17,13 @@ from tests.kubernetes.charts import (
     loki,
     mimir,
     tempo,
+    zoned_mimir,
 )
 
 pytestmark = pytest.mark.live
 consul_with_clients = partial(consul, has_clients=True)
 NEW_MEMBER = {"name": "new", "data": "empty", "ready_after": 35}
+INGESTER = {"data": "empty", "ready": "ring", "ready_after": 35}
 AWAITS_LEADER = {"ready": "leader", "ready_after": 6.5}
 
 
@@ -65,11 +67,17 @@ def test_members_and_settings_are_found(likeness_of, chart, product, port, servi
             "012",
             {**AWAITS_LEADER, "grace": 10, "data": "empty"},
         ),
-        (loki, "", "write", "10", {**NEW_MEMBER, "grace": 300}),
+        (loki, "", "write", "10", {**INGESTER, "grace": 300}),
         (loki, "deployment/read", "read", "01", NEW_MEMBER),
-        (mimir, "", "ingester-zone-a", "01", {**NEW_MEMBER, "grace": 1200, "batch": 2}),
+        (
+            mimir,
+            "ingester-zone-a",
+            "ingester-zone-a",
+            "01",
+            {**INGESTER, "grace": 1200, "batch": 2},
+        ),
         (mimir, "distributor", "distributor", "012", {**NEW_MEMBER, "surge": True}),
-        (tempo, "", "ingester", "210", NEW_MEMBER),
+        (tempo, "", "ingester", "210", INGESTER),
         (alertmanager, "", "main", "210", {"grace": 120, "ready_after": 5.5}),
     ],
 )
@@ -84,6 +92,26 @@ def test_zones_without_an_operator_restart_together(likeness_of, selected, zones
     rollout = likeness_of(distributed_loki(replicas=2), selected).rollout
     pods = tuple(f"ingester-zone-{zone}-{ordinal}" for ordinal in (1, 0) for zone in zones)
     assert (rollout.target, rollout.batch) == (pods, len(zones))
+
+
+def test_operator_rolls_the_zones_of_mimir_in_turn_and_safely(kubectl, swimnomad):
+    kubectl.serve(zoned_mimir())
+    outcome = swimnomad("run", "rollout", "--like", "k8s:prod", "--seeds", "1..2", "--jobs", "1")
+    text = " ".join(outcome.out.split())
+    assert outcome.status == 0, text
+    assert "with 6 ingesters in 3 zones" in text
+    assert "have the settings of ingester-zone-a-0" in text
+    assert "The rollout was safe in both runs" in text
+
+
+def test_rollout_of_two_ingesters_among_other_members_fails(kubectl, swimnomad):
+    kubectl.serve(loki())
+    outcome = swimnomad("run", "rollout", "--like", "k8s:prod", "--seeds", "1..2", "--jobs", "1")
+    text = " ".join(outcome.out.split())
+    assert outcome.status == 1
+    assert "with 2 ingesters" in text
+    assert "The rollout was unsafe in both runs" in text
+    assert "No harm" not in text
 
 
 def test_rollout_of_a_single_server_shows_its_outage(kubectl, swimnomad):

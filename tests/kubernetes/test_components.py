@@ -66,7 +66,7 @@ def test_ingester_that_does_not_gossip_is_not_healthy(diagnosis_of):
 
 def test_like_leaves_out_the_components_that_do_not_gossip(likeness_of):
     nodes = likeness_of(loki_with_frontend()).cluster.nodes
-    assert nodes == ("backend-0", "backend-1", "write-0", "write-1")
+    assert nodes == ("write-0", "write-1", "backend-0", "backend-1")
 
 
 def test_like_refuses_a_process_that_does_not_gossip(likeness_of):

@@ -59,7 +59,7 @@ def test_mimir_rollout_summary_starts_with_the_outcome():
 def test_weaviate_rejoins_after_a_long_partition():
     result = run_file(INPUTS / "weaviate-rejoin" / "scenario.yaml")
     assert result.passed
-    assert "RAFT_BOOTSTRAP_EXPECT" in result.summary[-1]
+    assert any("RAFT_BOOTSTRAP_EXPECT" in note for note in result.notes)
 
 
 @pytest.mark.parametrize(("profile", "rejoin", "timeout"), [("lan", 30, 50), ("wan", 60, 150)])
@@ -117,7 +117,8 @@ def test_loki_helm_chart_pool_rejoins():
         (
             "mimir: {structuredConfig: {limits: {ingestion_rate: 1}}}",
             "mimir",
-            {"reconnect_interval": 60, "compression": False, "num_tokens": 512}
+            {"heartbeat_period": 120, "heartbeat_timeout": 600, "ingest_storage": True}
+            | {"compression": False, "num_tokens": 512, "tokens_file_path": "tokens"}
             | {"unregister_on_shutdown": False, "zone_awareness_enabled": True},
         ),
         ("mimir:\n  config: |\n    memberlist: {join_members: [a]}\n", "mimir", {}),
@@ -125,7 +126,8 @@ def test_loki_helm_chart_pool_rejoins():
         (
             "traces: {otlp: {http: {enabled: true}}}\ningester: {replicas: 3}",
             "tempo",
-            {"tcp_timeout": 10, "packet_dial_timeout": 5},
+            {"tcp_timeout": 10, "packet_dial_timeout": 5}
+            | {"replication_factor": 3, "tokens_file_path": "tokens"},
         ),
         ("tempo: {retention: 24h}", "tempo", {}),
     ],
@@ -133,7 +135,7 @@ def test_loki_helm_chart_pool_rejoins():
 def test_chart_defaults_apply_unless_overridden_by_the_file(tmp_path, text, product, settings):
     found = read(tmp_path, "production.yaml", text)
     assert (found.product, found.settings) == (product_named(product), settings)
-    assert any("Helm chart" in note for note in found.notes) == any(settings.values())
+    assert any("Helm chart" in note for note in found.notes) == bool(settings)
 
 
 @pytest.mark.parametrize(

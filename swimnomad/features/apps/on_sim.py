@@ -124,9 +124,6 @@ class AppBackend(ProcessBackend):
     def _looks_ahead(self, name: str, *, same_data: bool) -> bool:
         return False
 
-    async def _leave(self, names: Sequence[str]) -> None:
-        await self._operations.leave_in_stages(names)
-
     def _stop(self, names: Sequence[str]) -> None:
         """Do nothing, because an application stops by itself."""
 

@@ -87,7 +87,7 @@ def unsupported(programs: Sequence[Program], word: str, key: str) -> Problems:
     for program in programs:
         is_own = program.definition is OWN_AGENT.definition
         if not is_own and word not in program.features:
-            needs_leader = program.command and word in ("raft", "leader", "peers")
+            needs_leader = program.command and word in ("raft", "leader", "leader-changes", "peers")
             hint = "; its definition needs `leader`" if needs_leader else ""
             yield Problem(key, f"{program.title} does not support {word}{hint}")
             return

@@ -13,6 +13,8 @@ class RingEpisode(Value, frozen=True):
         subject: The node of the entry, or `writes` or `reads`.
         peers: The most nodes that it affected at once.
         is_lower_bound: Whether it lasted until the end of the run.
+        fraction: The largest fraction of all writes or reads that failed in it; null for an entry,
+            and on real programs.
     """
 
     subject: str
@@ -20,6 +22,7 @@ class RingEpisode(Value, frozen=True):
     length_s: float
     peers: int
     is_lower_bound: bool
+    fraction: float | None = None
 
 
 class RingFigures(Figures, frozen=True):
@@ -58,6 +61,24 @@ class RingFigures(Figures, frozen=True):
     ] = None
     ring_outages: tuple[RingEpisode, ...] = ()
     ring_outage_is_lower_bound: bool = False
+    ring_failed_writes: Annotated[
+        float | None,
+        Figure(
+            "ring writes that failed",
+            Quantity.RATIO,
+            "the largest fraction of the written series that had no quorum in the ring",
+            heading="writes failed",
+        ),
+    ] = None
+    ring_failed_reads: Annotated[
+        float | None,
+        Figure(
+            "ring reads that failed",
+            Quantity.RATIO,
+            "the largest fraction of the queries that had no quorum in the ring",
+            heading="reads failed",
+        ),
+    ] = None
 
     @property
     def kept_quorum(self) -> bool | None:

@@ -6,9 +6,9 @@ from collections import defaultdict
 import numpy as np
 
 from swimnomad.features.ring.facts import SAMPLE_INTERVAL, RingSampled, RingView
-from swimnomad.features.ring.keys import has_ring, is_in_ring
+from swimnomad.features.ring.keys import RingKeys, has_ring, is_selected
 from swimnomad.features.ring.rest import RingPart
-from swimnomad.features.ring.settings import ring_settings
+from swimnomad.features.ring.settings import entry_bytes, ring_settings
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.shared.feature_parts import FeaturePart
 from swimnomad.scenario.facts.nodes import NodeAdded
@@ -35,7 +35,7 @@ class ModelRing(FeaturePart[ModelBackend]):
     async def open(self) -> None:
         ring, names = self._ring, self._nodes.names
         length = self._spec.name_length or len(names[len(names) // 2])
-        sizes = ring.entry_bytes(length), ring.tombstone_bytes(length)
+        sizes = entry_bytes(length, ring.num_tokens), ring.tombstone_bytes(length)
         self._application.set_heartbeats(ring.heartbeat_period, *sizes)
         for name in names:
             self._add_member(name)
@@ -45,7 +45,9 @@ class ModelRing(FeaturePart[ModelBackend]):
 
     def _add_member(self, name: str) -> None:
         member = self._nodes.number_of(name)
-        self._application.set_in_ring(member, is_in_ring=is_in_ring(self._spec, name))
+        spec, nodes = self._spec, self._backend.stream.facts.nodes
+        is_in_ring = is_selected(spec, spec.of(RingKeys).ring, nodes, name)
+        self._application.set_in_ring(member, is_in_ring=is_in_ring)
 
     async def _sample_again(self) -> None:
         self.sample_ring()

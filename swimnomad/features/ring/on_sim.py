@@ -1,24 +1,24 @@
 """Makes simulated nodes gossip dskit's hash ring, and samples their copies of it."""
 
 import math
-import random
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from swimnomad.base.names import Address
 from swimnomad.features.ring.facts import SAMPLE_INTERVAL, RingSampled, RingView
-from swimnomad.features.ring.keys import has_ring, is_in_ring
+from swimnomad.features.ring.keys import has_ring
 from swimnomad.features.ring.rest import RingPart
-from swimnomad.features.ring.settings import RingSettings, ring_settings
-from swimnomad.protocol.serf.inputs import LoadUpdates, StartHeartbeats, Update
+from swimnomad.features.ring.settings import ring_settings
+from swimnomad.features.ring.sim_entries import SimEntries
+from swimnomad.protocol.serf.inputs import LoadUpdates, Update
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import HeartbeatTick
 from swimnomad.protocol.serf.updates import Updates, entry_version
 from swimnomad.scenario.backends.shared.feature_parts import FeaturePart
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.node_settings import NodeSettings
+from swimnomad.scenario.steps.base.backend import ability
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import BUSY
@@ -27,7 +27,7 @@ from swimnomad.sim.idle_traffic import IdleLoad, Increment
 STEADY_PERIODS = 12
 """The heartbeat periods over which the traffic of an idle ring is measured, before a jump.
 With four, the estimate for six nodes was up to 9% off."""
-_COUNTERS = ("datagrams_sent", "datagram_bytes_sent")
+_COUNTERS = ("datagrams_sent", "datagram_bytes_sent", "update_bytes_sent")
 
 
 class SimRing(FeaturePart[SimBackend], IdleLoad):
@@ -42,51 +42,19 @@ class SimRing(FeaturePart[SimBackend], IdleLoad):
     def __init__(self, backend: SimBackend) -> None:
         super().__init__(backend)
         world, spec, stream = backend.world, backend.spec, backend.stream
-        self._world, self._spec, self._cores = world, spec, backend.cores
+        self._world = world
         self._emit, self._nodes = stream.emit, stream.facts.nodes
         self._settings = ring_settings(spec.agent_values)
-        self._rng = random.Random(f"{world.seed}/ring")
+        self.entries = SimEntries(backend)
         self._is_steady = False
         """Whether only the entries of running nodes were healthy in the last sample, and fresh."""
         self._measured_from: tuple[float, list[int]] | None = None
         """The time since which the cluster has been idle, and the sums of `_COUNTERS` then."""
         self._rates: list[float] = []
-        self._registered: dict[str, tuple[Address, Updates | None]] = {}
-        """The address and the updates of the latest process of each member of the ring."""
         backend.parts.append(RingPart(stream, spec))
         backend.loads.append(self)
         stream.listen(StartedConverged, self._converge)
-        world.boot_observers.append(self._on_boot)
         world.schedule.at(world.now + SAMPLE_INTERVAL, self.sample_ring)
-
-    def _on_boot(self, host: Host) -> None:
-        name = host.name
-        if name.endswith(TWIN_MARK) or not is_in_ring(self._spec, name):
-            return
-        settings, length = self._settings_of(name), self._spec.name_length or len(name)
-        command = StartHeartbeats(
-            key=-1 - self._nodes.numbering.numbers[name],
-            size=settings.entry_bytes(length),
-            tombstone_size=settings.tombstone_bytes(length),
-            period=settings.heartbeat_period,
-            delay=self._first_delay(host, settings.heartbeat_period),
-        )
-        host.give(command)
-        self._registered[name] = host.address, serf_node(host.core).updates
-
-    def _first_delay(self, host: Host, period: float) -> float:
-        """Return the time from a node's start to its first heartbeat.
-
-        After a crash, a node with the same address finds its entry correct, and does not write it.
-        Source: grafana/dskit, ring/lifecycler.go, initRing.
-        """
-        if self._spec.start != "empty" and not self._world.now and host.boots == 1:
-            return self._rng.random() * period
-        address, before = self._registered.get(host.name, (None, None))
-        return period if address == host.address and before and before.heartbeats else 0.0
-
-    def _settings_of(self, name: str) -> RingSettings:
-        return ring_settings(self._cores.settings_of(name).values)
 
     def _converge(self, event: StartedConverged) -> None:
         """Give each node of a cluster that starts converged the last heartbeat of all others."""
@@ -105,27 +73,41 @@ class SimRing(FeaturePart[SimBackend], IdleLoad):
         world.schedule.at(math.floor(world.now) + SAMPLE_INTERVAL, self.sample_ring)
 
     def _take_sample(self) -> None:
-        timeout, fresh_for = self._settings.heartbeat_timeout, self._settings.fresh_for
         running = self._nodes.with_life("running")
-        observers: dict[tuple[int, int], int] = defaultdict(int)
+        observers: dict[tuple[int, ...], int] = defaultdict(int)
         oldest_age = 0.0
         for name in running:
             host = self._world.hosts.get(name)
-            if host is None or not host.is_running or not (updates := serf_node(host.core).updates):
-                continue
-            now, listed, unhealthy = host.clock_time, 0, 0
-            for key, update in updates.held.items():
-                if key < 0 and not update.version & 1:
-                    listed |= (bit := 1 << -1 - key)
-                    if (age := now - update.version // 2) >= timeout:
-                        unhealthy |= bit
-                    elif age > oldest_age:
-                        oldest_age = age
-            observers[listed, unhealthy] |= 1 << self._nodes.numbering.numbers[name]
+            if host is not None and host.is_running and (updates := serf_node(host.core).updates):
+                copy, age = self._copy_of(host, updates)
+                observers[copy] |= 1 << self._nodes.numbering.numbers[name]
+                oldest_age = max(oldest_age, age)
         views = [RingView(nodes, *entries) for entries, nodes in observers.items()]
         stale = (view.listed & ~running.bits != view.unhealthy for view in views)
-        self._is_steady = oldest_age <= fresh_for and not any(stale)
+        is_changing = self.entries.pending or any(stale)
+        self._is_steady = oldest_age <= self._settings.fresh_for and not is_changing
         self._emit(RingSampled(self._world.now, self._settings, views, oldest_age))
+
+    def _copy_of(self, host: Host, updates: Updates) -> tuple[tuple[int, ...], float]:
+        """Return the entries of a node's `RingView`, and the age of its oldest healthy one."""
+        entries, timeout, now = self.entries, self._settings.heartbeat_timeout, host.clock_time
+        held, changes = updates.held, entries.changes
+        listed, unhealthy, oldest_age = 0, list[int](), 0.0
+        states = {"JOINING": 0, "ACTIVE": 0, "LEAVING": 0}
+        for key in entries.keys.values():
+            if (update := held.get(key)) is None or update.version & 1:
+                continue
+            listed |= (bit := 1 << -1 - key)
+            if (age := now - update.version // 2) >= timeout:
+                unhealthy.append(key)
+            elif age > oldest_age:
+                oldest_age = age
+            if key in changes:
+                states[entries.state_of(update)] |= bit
+        if unhealthy:
+            entries.forget_unhealthy(host, unhealthy, listed.bit_count())
+        bits = sum(1 << -1 - key for key in unhealthy)
+        return (listed, bits, states["JOINING"], states["LEAVING"]), oldest_age
 
     # --- idle time --------------------------------------------------------------------------------
 
@@ -164,6 +146,34 @@ class SimRing(FeaturePart[SimBackend], IdleLoad):
         for host in hosts:
             peers = (peer.name for peer in serf_node(host.core).swim.table if peer.is_live)
             host.give(LoadUpdates(tuple(entries[name] for name in peers if name in entries)))
+
+
+class RingBackend(SimBackend):
+    """Lets the ring take part in the restart and the leave of a node."""
+
+    @classmethod
+    def is_needed(cls, cluster: ScenarioCluster) -> bool:
+        return has_ring(cluster)
+
+    async def restart(
+        self,
+        name: str,
+        settings: NodeSettings,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+    ) -> None:
+        if not same_data:
+            ability(self, SimRing).entries.empty_disk(name)
+        await super().restart(
+            name, settings, same_data=same_data, new_address=new_address, join=join
+        )
+
+    async def _leave(self, names: Sequence[str], deadline: float) -> None:
+        await ability(self, SimRing).entries.shut_down(names, deadline)
+        if self.now < deadline:
+            await super()._leave([name for name in names if self.host(name).is_running], deadline)
 
 
 def _last_heartbeat(host: Host) -> Iterator[Update]:

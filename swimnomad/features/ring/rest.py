@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator
 
 from swimnomad.features.ring.facts import RING, SAMPLE_INTERVAL, Ring, RingSampled
+from swimnomad.features.ring.keys import RingKeys
 from swimnomad.features.ring.settings import ring_settings
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.scenario.facts.node_set import NodeSet
@@ -50,10 +51,27 @@ class RingPart(Part):
         patience = self.reaction_time + self.period + bound.total
         if sample is None or self._is_ageing(sample, calm.since):
             yield Unrest("the ring's heartbeats to arrive or time out", patience, aspect=RING)
+        if self._is_changing():
+            waits = self._settings.join_after + self._settings.observe_period
+            patience += waits + self._cluster.of(RingKeys).replay_time
+            yield Unrest("ingesters to become ACTIVE", patience, aspect=RING)
         if sample is not None and (count := self._count_wrong(sample)):
             text = "the copies of the ring to settle"
             yield Unrest(text, patience, count, can_recur=False, aspect=RING)
         yield Unrest("the ring's heartbeats, which never end", 0.0, aspect="queues")
+
+    def _is_changing(self) -> bool:
+        """Return whether a running ingester is starting, or some copy has yet to learn that."""
+        running, views = (
+            self._facts.nodes.with_life("running"),
+            self._sample.views if self._sample else (),
+        )
+        if any(name in running for name in self._facts.of(Ring).serves):
+            return True
+        is_unlisted = any(
+            view.observers & ~view.listed & self._facts.of(Ring).entries.bits for view in views
+        )
+        return is_unlisted or any((one.joining | one.leaving) & ~one.unhealthy for one in views)
 
     def _is_ageing(self, sample: RingSampled, since: float) -> bool:
         """Return whether a healthy entry is from before `since`, so that it may be the last one."""
@@ -65,7 +83,7 @@ class RingPart(Part):
         """Return by how much the copies differ from having the entries of their pool as healthy."""
         numbering, tables, count = self._facts.nodes.numbering, self._facts.lists.tables, 0
         for view in sample.views:
-            observers, listed, unhealthy = (NodeSet(numbering, bits) for bits in view)
+            observers, listed, unhealthy = (NodeSet(numbering, bits) for bits in view[:3])
             healthy, unvisited = listed - unhealthy, observers
             while unvisited:
                 peers = tables.peers_by_status(unvisited[0]).get("alive", ())

@@ -1,7 +1,6 @@
-"""The hash ring that dskit gossips: its settings, the size of an entry, and its quorums.
+"""The settings of the hash ring that dskit gossips, and the size of an entry.
 
-Source: grafana/dskit, ring/ring.proto, ring/ring.go (GetReplicationSetForOperation),
-ring/replication_strategy.go and kv/memberlist/kv.proto.
+Source: grafana/dskit, ring/ring.proto and kv/memberlist/kv.proto.
 """
 
 from collections.abc import Mapping
@@ -12,10 +11,16 @@ import msgspec
 from swimnomad.base.values import Value
 
 Request = Literal["writes", "reads"]
+REQUESTS: tuple[Request, ...] = ("writes", "reads")
 TOKEN_BYTES = 4.937
 """The mean length of a random 32-bit token as a varint. Snappy cannot shorten these."""
 ENTRY_BYTES = 66
 """The rest of a gossiped entry without its ID: key, codec, address, two timestamps and lengths."""
+
+
+def entry_bytes(name_length: int, tokens: int) -> int:
+    """Return the size of a heartbeat, which repeats the member's whole entry."""
+    return ENTRY_BYTES + 2 * name_length + round(tokens * TOKEN_BYTES)
 
 
 class RingSettings(Value, frozen=True, kw_only=True):
@@ -28,35 +33,28 @@ class RingSettings(Value, frozen=True, kw_only=True):
     replication_factor: int
     zone_awareness_enabled: bool
     unregister_on_shutdown: bool
-
-    def entry_bytes(self, name_length: int) -> int:
-        """Return the size of a heartbeat, which repeats the member's whole entry."""
-        return ENTRY_BYTES + 2 * name_length + round(self.num_tokens * TOKEN_BYTES)
+    join_after: float
+    """The time for which a new entry has no tokens."""
+    observe_period: float
+    """The time for which it is then `JOINING`."""
+    tokens_file_path: str
+    """If this is set, an ingester that has kept its data is `ACTIVE` without those waits."""
+    min_ready_duration: float
+    readiness_check_ring_health: bool
+    """Whether an ingester is ready only once all entries are healthy and `ACTIVE`."""
+    final_sleep: float
+    autoforget_unhealthy: bool
+    ingest_storage: bool
+    """Whether writes go to Kafka, and each ingester serves the reads of one partition."""
 
     def tombstone_bytes(self, name_length: int) -> int:
         """Return the size of the update that removes an entry; 0 if a leave keeps the entry."""
-        return ENTRY_BYTES + 2 * name_length if self.unregister_on_shutdown else 0
+        return entry_bytes(name_length, 0) if self.unregister_on_shutdown else 0
 
     @property
     def fresh_for(self) -> float:
         """The age that an entry reaches only if a heartbeat was lost or late."""
         return 2 * self.heartbeat_period + 1
-
-    def failing_requests(self, listed: int, failing: int, *, are_zones: bool) -> list[Request]:
-        """Return the requests that lack a quorum if `failing` of the `listed` entries are unusable.
-
-        With `are_zones`, both numbers count zones, of which one unusable entry is enough to fail
-        one. Any two entries are taken to share a range of tokens, so that some writes need both.
-        """
-        factor = self.replication_factor
-        replicas = min(listed, factor)
-        can_write = replicas - min(failing, replicas) > factor // 2
-        if are_zones:
-            can_read = listed > 0 and failing <= replicas // 2
-        else:
-            can_read = listed - failing >= max(listed, factor) - factor // 2
-        outcomes: dict[Request, bool] = {"writes": can_write, "reads": can_read}
-        return [request for request, succeeds in outcomes.items() if not succeeds]
 
 
 def ring_settings(values: Mapping[str, object]) -> RingSettings:

@@ -58,6 +58,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
         values["remove_unknown_peers"],
         cluster.definition.keeps_stats(cluster.version),
         cluster.definition.removes_dead_singly(cluster.version),
+        cluster.definition.shutdown,
     )
 
 
@@ -152,9 +153,6 @@ class ServerBackend(SimBackend):
     def _looks_ahead(self, name: str, *, same_data: bool) -> bool:
         has_raft_peers = same_data and self.cluster.server(name) is not None
         return not has_raft_peers and super()._looks_ahead(name, same_data=same_data)
-
-    async def _leave(self, names: Sequence[str]) -> None:
-        await self._operations.leave_in_stages(names)
 
     def excesses(self) -> Sequence[Excess]:
         return self.cluster.servers.excesses

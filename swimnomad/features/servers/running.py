@@ -2,7 +2,7 @@
 
 import math
 import random
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 import msgspec
 
@@ -63,6 +63,10 @@ class ServerOverseer(Overseer):
 class ServerContext(StepContext):
     """Resolves `leader` and `follower`, and keeps steps from forming or merging Raft clusters."""
 
+    _leaders: Mapping[str, str | None] = frozendict()
+    """The leader that this step has waited for, by the first server of its group. Real agents that
+    are busy may not respond in time to a second query."""
+
     def check_join(self, names: Sequence[str]) -> None:
         if runs_raft(self.cluster, self.backend.name):
             check_join(self, names)
@@ -83,7 +87,8 @@ class ServerContext(StepContext):
         if not any(raft_role(target) for _, targets in target_lists(args) for target in targets):
             return False
         groups = self.facts.nodes.groups(self.facts.nodes.running_servers)
-        return None in [await leading(self.backend, servers) for servers in groups]
+        self._leaders = {servers[0]: await leading(self.backend, servers) for servers in groups}
+        return None in self._leaders.values()
 
     async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
         facts = self.facts
@@ -93,7 +98,8 @@ class ServerContext(StepContext):
         for servers in facts.nodes.groups(facts.nodes.running_servers):
             if role.region not in ("", facts.nodes.regions.get(servers[0])):
                 continue
-            if (leader := await leading(self.backend, servers)) is None:
+            leader = self._leaders.get(servers[0]) or await leading(self.backend, servers)
+            if leader is None:
                 raise UsageError(f"{target}: there is no leader at this point of the run")
             place_of = {
                 name: facts.nodes.places[name] if role.selects_zone else name for name in servers
@@ -133,6 +139,8 @@ class ServerRollout(RolloutDriver):
         if any(name not in self._facts.nodes.places.servers for name in batch):
             return await leading(self._backend, self._facts.nodes.running_servers) is not None
         views = await access.raft_views(batch)
+        if len(views) < len(batch):  # A real server may not respond yet.
+            return False
         if self._args.ready == "voter" and any(name not in views[name].voters for name in batch):
             return False
         return all(view.leader for view in views.values())
@@ -142,7 +150,8 @@ class ServerRollout(RolloutDriver):
             return False
         servers = self._facts.nodes.running_servers
         views = await ability(self._backend, RaftAccess).raft_views(servers)
-        return all(view.leader and set(view.voters) == set(servers) for view in views.values())
+        are_led = (view.leader and set(view.voters) == set(servers) for view in views.values())
+        return len(views) == len(servers) and all(are_led)
 
     async def _start_writing(self) -> int:
         """Write through every server once that can succeed, and return the workload's index."""

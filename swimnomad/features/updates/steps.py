@@ -149,6 +149,8 @@ def size_problem(cluster: ScenarioCluster, size: int, count: int) -> str:
     """Return why the members could not send `count` updates of a size; empty if they can."""
     product, swim = cluster.definition, gossip_settings(cluster.profile)
     config = serf_settings(cluster.settings, SerfConfig(swim=swim))
+    if 0 < (most := product.event_limit(cluster.version)) < size:
+        return f"{product.title} limits the payload to {most}B, got {size}B"
     if product.serf:
         name, payload = product.user_event(STREAM_EVENT, bytes(size), bytes(16))
         message = encode_serf(UserEvent(count, name, payload, False))

@@ -14,11 +14,17 @@ from swimnomad.products.joining import Joining
 from swimnomad.products.product import Product
 from swimnomad.products.program import Program
 
+
+def _executables(product: Product) -> tuple[str, ...]:
+    launcher = product.launcher
+    return launcher.binaries if launcher and not launcher.title else ()
+
+
 ATTACHABLE = {
     name: product
     for product in PRODUCTS
     if product.layout and (product.launcher or product.dskit)
-    for name in (*product.layout.programs, *(product.launcher.binaries if product.launcher else ()))
+    for name in (*product.layout.programs, *_executables(product))
 }
 """The products that can be attached, by the name of their executable."""
 _NO_BLOCK = "(?!)"

@@ -20,7 +20,7 @@ _COMMENT = re.compile(r"(?:^[ \t]*+(?:;|//)|(?<!\S)#).*", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{([^{}\n]*+)\}")
 _FLAG = re.compile(
     r"""(?<![\w./-])(?P<dashes>[-\u2013\u2014]{0,2})
-    (?P<name>(?<=-)[a-z]++(?>(?:\.[\w-]++)+) | [a-z]++\.[\w-]++)(?![./])  # not a host name
+    (?P<name>(?<=-)[a-z][a-z-]*+(?>(?:\.[\w-]++)*) | [a-z]++\.[\w-]++)(?![./])  # not a host name
     (?=(?:
         (?P<equals>=|["']:|:[ \t])
       | [\s\\"',]++(?:-[ \t]|value:)?  # the next argument, or the next item of a list
@@ -40,7 +40,7 @@ class ConfigEntry(Value, frozen=True):
 
 
 class ConfigFlag(Value, frozen=True):
-    """A flag with a dotted name, such as `--cluster.peer=HOST`."""
+    """A flag, such as `--cluster.peer=HOST`."""
 
     line: int
     name: str
@@ -83,7 +83,18 @@ def parse_document(text: str, path: Path, blocks: Sequence[str]) -> ConfigDocume
         if is_structured or ("\n" in uncommented.strip() and not _COMMAND.search(uncommented)):
             raise
         entries = []
-    return ConfigDocument(path, uncommented, entries, list(_flags(uncommented)), parser.unread)
+    # A chart's `extraArgs` may map the names of flags to their values.
+    extra = (entry for entry in entries if entry.path[-2:-1] == ("extraargs",))
+    flags = [
+        *_flags(uncommented),
+        *(ConfigFlag(one.line, one.path[-1], one.value, True) for one in extra),
+    ]
+    return ConfigDocument(path, uncommented, entries, flags, parser.unread)
+
+
+def dotted_keys(documents: Sequence[ConfigDocument]) -> str:
+    """Return the path of every value, one to a line."""
+    return "\n".join({".".join(entry.path) for one in documents for entry in one.entries})
 
 
 _SUFFIXES = (".hcl", ".json", ".yaml", ".yml")

@@ -6,7 +6,8 @@ from pathlib import PurePosixPath
 
 from swimnomad.products.configuration.documents import ConfigDocument, ConfigEntry
 from swimnomad.products.configuration.values import flag_values
-from swimnomad.products.product import ConfigLayout, Product
+from swimnomad.products.layout import ConfigLayout
+from swimnomad.products.product import Product
 
 _LIKE_CONFIGURATION = re.compile(r"\.(?:hcl|json|ya?ml|d)/?$|conf")
 _VOLUME_KEYS = (("volumes",), ("volumes", "target"))

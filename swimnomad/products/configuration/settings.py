@@ -2,8 +2,12 @@
 
 import difflib
 import re
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import islice
 from pathlib import Path
+
+import msgspec
 
 from swimnomad.base.durations import parse_duration
 from swimnomad.base.prose import listed
@@ -11,20 +15,33 @@ from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.base.values import Value
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.products.agent_settings import DSKIT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES, RANGES
+from swimnomad.products.agent_settings import (
+    DSKIT_TYPES,
+    HEARTBEAT_TYPES,
+    RAFT_TYPES,
+    RANGES,
+    RING_TYPES,
+)
 from swimnomad.products.catalog import PRODUCTS
-from swimnomad.products.configuration.documents import ConfigDocument, read_document
+from swimnomad.products.configuration.documents import ConfigDocument, dotted_keys, read_document
+from swimnomad.products.configuration.helm_values import HelmValues, chart_of
 from swimnomad.products.configuration.mounts import unread_mounts
-from swimnomad.products.configuration.values import values_at
+from swimnomad.products.configuration.unknown_keys import unknown_keys
+from swimnomad.products.configuration.values import joins_self, values_at
+from swimnomad.products.gaps import Area
 from swimnomad.products.joining import Fact
-from swimnomad.products.product import ConfigLayout, Product, Profile
+from swimnomad.products.layout import ConfigLayout, HelmChart
+from swimnomad.products.product import Product, Profile
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.products.syntax import bare
+from swimnomad.products.workloads import Workload
 from swimnomad.protocol.gossip_settings import SHARES, check_for_agents
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 FILES_MAX = 1000
 """Maximum number of files in a configuration directory."""
+UNKNOWN_KEYS_MAX = 1000
+"""Maximum number of unknown keys that are named."""
 TYPO_SIMILARITY = 0.85
 """Similarity above which an unknown key is a misspelled setting. Real keys, such as `peer-timeout`
 and `probe-timeout`, reach 0.8."""
@@ -46,7 +63,7 @@ _SECONDARY = {
     "verify_outgoing",
     "rejoin_after_leave",
 }
-"""Settings that many runs do not depend on, so an unusable value gets a note, not an error."""
+"""Settings that many runs do not depend on, so an unusable value is unknown, not an error."""
 _DISTINCTIVE = re.compile(
     r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"
     r"|probe[_-]?timeout|gossip[_-]?nodes|(?:suspicion|retransmit)[_-]?(?:mult|factor)"
@@ -56,7 +73,6 @@ _DISTINCTIVE = re.compile(
 """Names that suggest a gossip setting wherever they appear, in any spelling."""
 _NUMBER_FOLLOWS = re.compile(r"""[ \t"'\\:=]++\d""")
 _BLOCK_COMMENT = re.compile(r"(?<!\S)/\*.*?(?:\*/|\Z)", re.DOTALL)
-_HELM_KEY = re.compile(r"^(?:loki|mimir|tempo)\.|^deploymentmode$|^\w+\.replicas$", re.MULTILINE)
 _VARIABLE = re.compile(r"\$[({]?(\w+)(?::-?([^)}]*))?[)}]?")
 
 
@@ -74,6 +90,14 @@ class ProductConfig(Value, frozen=True):
     unread: tuple[str, ...] = ()
     """The notes that name a misplaced setting, a mounted file or a skipped template."""
     bootstrap_expect: str = ""
+    unsimulated: dict[str, Area] = msgspec.field(default_factory=dict)
+    """The keys and files that could change a verdict, each with what it can change."""
+    version: str = ""
+    """The product's version, if the configuration is not for the current release."""
+    joins_self: bool = False
+    """Whether a server's join addresses are taken to include its own."""
+    workloads: tuple[Workload, ...] = ()
+    """What its Helm chart deploys."""
 
 
 class _Found(Value, frozen=True):
@@ -86,6 +110,8 @@ class _Found(Value, frozen=True):
     setting: str
     """swimnomad's name of the setting, or an empty string if the product has no such setting."""
     is_flag: bool = False
+    name: str = ""
+    """Its whole dotted name."""
 
 
 def read_documents(path: Path) -> list[ConfigDocument]:
@@ -116,36 +142,74 @@ def configuration_in(
     layout = product.layout
     if layout is None:
         raise ConfigError(f"{path}: the configuration of {product.title} cannot be read")
+    _check_product(product, path, documents)
     values: dict[str, object] = {}
+    unknown: dict[str, Area] = {}
     for document in documents:
-        values |= _settings(product, layout, document, notes)
+        values |= _settings(product, layout, document, notes, unknown)
     profile = values.pop("profile", layout.profile or product.profile)
     notes += _other_products(product, layout, documents)
-    settings = {
+    given = {
         name: value for name, value in values.items() if value or name not in layout.zero_is_default
     }
-    from_chart: list[str] = []
-    settings = {**_chart_defaults(product, layout, documents[0], settings, from_chart), **settings}
-    notes += from_chart
+    implied, version = _implied(layout, documents)
+    simulated = {found.name for found in _known(product, layout, documents)}
+    added, workloads = dict[str, object](), tuple[Workload, ...]()
+    if chart := chart_of(layout, documents[0]):
+        helm = HelmValues(chart, documents[0])
+        added, workloads, version = helm.added_settings(given), helm.workloads, chart.version
+        simulated |= helm.keys
+        assumed.append(_chart_note(product, chart, documents[0], added))
+        notes.append(assumed[-1])
+    settings = {**implied, **given, **added}
     unread = _unread(documents)
     unread += [note for one in documents for note in unread_mounts(product, layout, one)]
+    unread += [note for document in documents for note in _skipped_templates(document)]
     notes += unread
-    notes += [note for document in documents for note in _not_simulated(product, document)]
+    unknown |= {Path(note.partition(": ")[0]).name: "gossip" for note in unread}
+    for place, name, area in islice(unknown_keys(layout, documents, simulated), UNKNOWN_KEYS_MAX):
+        notes += [f"{place}: {name} is not simulated."] * (name not in unknown)
+        unknown[name] = area
     if not settings and profile == (layout.profile or product.profile):
         notes.insert(0, _defaults_note(path, product, layout, is_certain=not unread))
-    selected = next(one for one in product.profiles if one == profile)
-    shown = tuple(map(printable, dict.fromkeys(notes)))
-    unread += [note for document in documents for note in _skipped_templates(document)]
-    expected = list(values_at(documents, product.joining.facts_at.get(Fact.BOOTSTRAP_EXPECT, ())))
+    expected = [*values_at(documents, product.joining.facts_at.get(Fact.BOOTSTRAP_EXPECT, ()))][-1:]
     return ProductConfig(
         product,
-        selected,
+        next(one for one in product.profiles if one == profile),
         settings,
-        shown,
-        (*assumed, *from_chart),
+        tuple(map(printable, dict.fromkeys(notes))),
+        tuple(assumed),
         tuple(map(printable, unread)),
-        expected[-1] if expected else "",
+        bootstrap_expect="".join(expected),
+        unsimulated={printable(name): area for name, area in unknown.items()},
+        version=version,
+        joins_self=product.has_raft and joins_self(documents, product.joining, "".join(expected)),
+        workloads=workloads,
     )
+
+
+def _check_product(product: Product, path: Path, documents: Sequence[ConfigDocument]) -> None:
+    """Reject a file of Loki, Mimir or Tempo that has no key of the product that was named."""
+    keys = dotted_keys(documents)
+    marked = [one for one, layout in _READABLE if re.search(layout.markers, keys, re.MULTILINE)]
+    if marked and product not in marked and all(one.dskit for one in marked):
+        titles = " or ".join(one.title for one in marked)
+        raise ConfigError(
+            f"{path} is a configuration of {titles}, but the product is {product.name}"
+        )
+
+
+def _implied(
+    layout: ConfigLayout, documents: Sequence[ConfigDocument]
+) -> tuple[dict[str, object], str]:
+    """Return the defaults and the version that follow from the presence of keys."""
+    settings, version = dict[str, object](), ""
+    keys = [(".".join(entry.path), entry.value) for one in documents for entry in one.entries]
+    keys += [(flag.name, flag.value) for one in documents for flag in one.flags]
+    for one in layout.implied:
+        if any(re.search(one.by, f"{name}={value[:9]}") for name, value in keys):
+            settings, version = {**settings, **one.settings}, one.version or version
+    return settings, version
 
 
 def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_certain: bool) -> str:
@@ -157,56 +221,18 @@ def _defaults_note(path: Path, product: Product, layout: ConfigLayout, *, is_cer
     return note
 
 
-def _chart_defaults(
-    product: Product,
-    layout: ConfigLayout,
-    document: ConfigDocument,
-    given: Container[str],
-    notes: list[str],
-) -> dict[str, object]:
-    """Return the settings that the product's chart adds, if the file holds Helm values."""
-    chart, keys = layout.chart, _dotted_keys([document])
-    is_values = "values" in document.path.name.lower() or _HELM_KEY.search(keys)
-    # Manifests have a `kind`, and are already rendered.
-    if not (chart and is_values) or re.search(f"^kind$|{chart.unless}", keys, re.MULTILINE):
-        return {}
-    added = {name: value for name, value in chart.defaults.items() if name not in given}
-    if added:
-        texts = [f"{name} to {bare(value)}" for name, value in product.own_names(added).items()]
-        notes.append(
-            f"Assumed that {document.path} holds values for the current {chart.name} Helm chart, "
-            f"which sets {listed(texts)}."
-        )
-    return added
-
-
-def _not_simulated(product: Product, document: ConfigDocument) -> Iterator[str]:
-    """Yield a note if the file has settings that could change the result, but are not simulated."""
-    if lines := _unsimulated_lines(product, document):
-        verb = "is" if len(lines) == 1 else "are"
-        yield f"{document.path}:{min(lines.values())}: {listed(list(lines))} {verb} not simulated."
-
-
-def unsimulated_keys(product: Product, documents: Sequence[ConfigDocument]) -> list[str]:
-    """Return the settings that could change a result, but are not simulated."""
-    keys = (key for document in documents for key in _unsimulated_lines(product, document))
-    return list(dict.fromkeys(keys))
-
-
-def _unsimulated_lines(product: Product, document: ConfigDocument) -> dict[str, int]:
-    names = [(entry.line, ".".join(entry.path)) for entry in document.entries]
-    names += [(flag.line, flag.name) for flag in document.flags]
-    lines: dict[str, int] = {}
-    for line, name in sorted(names):
-        for key in product.not_simulated:
-            if f".{key}." in f".{name}.".replace("-", "_"):
-                lines.setdefault(key, line)
-    return lines
-
-
-def _dotted_keys(documents: Sequence[ConfigDocument]) -> str:
-    """Return the path of every value, one to a line."""
-    return "\n".join({".".join(entry.path) for one in documents for entry in one.entries})
+def _chart_note(
+    product: Product, chart: HelmChart, document: ConfigDocument, added: Mapping[str, object]
+) -> str:
+    texts = [
+        f"{name} to {'a file on its volume' if name == 'tokens_file_path' else bare(value)}"
+        for name, value in product.own_names(added).items()
+    ]
+    which = f"{chart.name} Helm chart"
+    which = f"{which} of {product.title} {chart.version}" if chart.version else f"current {which}"
+    sets = f", which sets {listed(texts)}" if texts else ""
+    ignored = f" Its {listed(chart.ignored)} was ignored." if chart.ignored else ""
+    return f"Assumed that {document.path} holds values for the {which}{sets}.{ignored}"
 
 
 def _unread(documents: Sequence[ConfigDocument]) -> list[str]:
@@ -246,7 +272,7 @@ def detect_product(path: Path, documents: Sequence[ConfigDocument], notes: list[
     """Return the product with the most evidence; the catalog's order breaks ties."""
     in_name = set(re.findall("[a-z]+", path.name.lower()))
     in_text = {word for one in documents for word in re.findall("[a-z]+", one.text.lower())}
-    keys = _dotted_keys(documents)
+    keys = dotted_keys(documents)
     scores = {}
     for product, layout in _READABLE:
         found = [one for document in documents for one in _find(product, layout, document)]
@@ -276,19 +302,19 @@ def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> I
     for entry in document.entries:
         place = f"{document.path}:{entry.line}"
         *above, key = entry.path or ("",)
+        found = partial(_Found, place, key, entry.value, name=".".join(entry.path))
         if above and above[-1] in layout.blocks:
-            name = in_blocks.get(key) or _setting_at(layout, entry.path)
-            yield _Found(place, key, entry.value, name)
+            yield found(in_blocks.get(key) or _setting_at(layout, entry.path))
         elif name := _setting_at(layout, entry.path):
-            yield _Found(place, key, entry.value, name)
+            yield found(name)
     defaults = product.values()
     for flag in document.flags:
         prefix, _, name = flag.name.partition(".")
-        if prefix == layout.flag_prefix or flag.name in layout.other_flags:
+        if (name and prefix == layout.flag_prefix) or flag.name in layout.other_flags:
             setting = layout.other_flags.get(flag.name) or layout.flags.get(name, "")
             is_switch = isinstance(defaults.get(setting), bool) and not flag.is_joined
             value = "true" if is_switch else flag.value
-            yield _Found(f"{document.path}:{flag.line}", name, value, setting, is_flag=True)
+            yield _Found(f"{document.path}:{flag.line}", name, value, setting, True, flag.name)
 
 
 def _setting_at(layout: ConfigLayout, path: Sequence[str]) -> str:
@@ -298,13 +324,21 @@ def _setting_at(layout: ConfigLayout, path: Sequence[str]) -> str:
 
 
 def _settings(
-    product: Product, layout: ConfigLayout, document: ConfigDocument, notes: list[str]
+    product: Product,
+    layout: ConfigLayout,
+    document: ConfigDocument,
+    notes: list[str],
+    unknown: dict[str, Area],
 ) -> dict[str, object]:
-    """Return the settings and any `profile` of one file. Flags take precedence over keys."""
+    """Return the settings and any `profile` of one file. Flags take precedence over keys.
+
+    The keys whose value cannot be used are added to `unknown`.
+    """
     _check_misplaced(product, layout, document)
     values: dict[str, object] = {}
-    places: dict[tuple[str, bool], str] = {}
-    present = list(_find(product, layout, document))
+    places: dict[tuple[str, int], str] = {}
+    precedence = partial(_precedence, layout)
+    present = sorted(_find(product, layout, document), key=precedence)
     for found in (*present, *_absent(product, layout, present, notes)):
         if not found.setting:
             _check_unknown(product, layout, found)
@@ -318,18 +352,28 @@ def _settings(
             value = product.values()[found.setting]
             problem = "has no known value" if "$" in found.value else "has an unsupported value"
             notes.append(f"{where} {problem}; assumed the default, {bare(value)}.")
+            unknown[found.name] = _area_of_setting(found.setting)
         if found.key in layout.negated:
             value = not value
-        earlier = places.get((found.setting, found.is_flag))
+        earlier = places.get((found.setting, precedence(found)))
         if earlier and values[found.setting] != value:
             problem = f"{where} has a different value at {earlier}"
             if found.setting not in _SECONDARY and found.setting != "encrypt":
                 raise ConfigError(f"{problem}; keep only one")
             notes.append(f"{problem}; assumed {bare(value)}.")
-        places[found.setting, found.is_flag] = found.place
+        places[found.setting, precedence(found)] = found.place
         values[found.setting] = value
-    notes += _skipped_templates(document)
     return values
+
+
+def _precedence(layout: ConfigLayout, found: _Found) -> int:
+    return 2 if found.is_flag else int(not (layout.shared and re.search(layout.shared, found.name)))
+
+
+def _area_of_setting(name: str) -> Area:
+    if name in RING_TYPES:
+        return "ring"
+    return "raft" if name in (*RAFT_TYPES, *HEARTBEAT_TYPES) else "gossip"
 
 
 def _skipped_templates(document: ConfigDocument) -> list[str]:
@@ -424,6 +468,8 @@ def _value(product: Product, layout: ConfigLayout, found: _Found, notes: list[st
     text = found.value.strip()
     if found.setting == "encrypt":
         return bool(text)  # The key is a secret, and any key gives the same result.
+    if found.setting == "tokens_file_path":
+        return text and "tokens"  # Any path gives the same result.
     if variable := _VARIABLE.fullmatch(text):
         name, text = variable.groups()
         if not text:

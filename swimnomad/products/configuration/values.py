@@ -11,7 +11,7 @@ import msgspec
 from swimnomad.base.texts import read_text
 from swimnomad.errors import KeyringError, UsageError
 from swimnomad.products.configuration.documents import ConfigDocument
-from swimnomad.products.joining import Joining, Places
+from swimnomad.products.joining import Fact, Joining, Places
 from swimnomad.protocol.gossip_keys import checked_key
 
 KEY_VARIABLE: Final = "SWIMNOMAD_GOSSIP_KEY"
@@ -74,6 +74,19 @@ def last_value(documents: Sequence[ConfigDocument], places: Places) -> str:
     if unset := _VARIABLE.search(value):
         raise UsageError(f"{places[0]} needs the environment variable {unset[1] or unset[3]}")
     return value
+
+
+def joins_self(documents: Sequence[ConfigDocument], joining: Joining, expected: str) -> bool:
+    """Return whether a server's join addresses may include its own.
+
+    They do if all `expected` servers share the list, or if a name stands for all of them. So only a
+    shorter list of IP addresses is known to lack it, if it has neither loopback nor the server's.
+    """
+    hosts = {re.sub(r":\d+$", "", one) for one in values_at(documents, joining.addresses_at)}
+    own = values_at(documents, (*joining.bind_at, *joining.facts_at.get(Fact.ADVERTISE, ())))
+    are_others = all(re.fullmatch(r"(?!127\.)[\d.]+", host) for host in hosts)
+    is_short = expected.isdecimal() and len(hosts) < int(expected[:9])
+    return bool(hosts) and not (are_others and is_short and hosts.isdisjoint(own))
 
 
 def port_in(value: str) -> int:

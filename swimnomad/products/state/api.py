@@ -93,6 +93,8 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     """Reads the node's local state."""
     read_cluster: Callable[[Requests, NodeView], Awaitable[NodeView]] | None = None
     """Adds the cluster-wide state. It is read from one node per leader."""
+    read_configuration: Callable[[Requests], Awaitable[str]] | None = None
+    """Returns the parts of a node's effective configuration that concern its cluster, if any."""
     relay_path: str = ""
     """A stream that a server passes on to the RPC port of the server whose ID is appended."""
     filtered_header: str = ""

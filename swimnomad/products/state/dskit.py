@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose_all, is_empty
 from swimnomad.errors import ConfigError
-from swimnomad.products.state.api import Requests, StateApi
+from swimnomad.products.state.api import Reply, Requests, StateApi
 from swimnomad.products.state.views import (
     INGESTER_RINGS,
     LIVE_STORE_RING,
@@ -40,8 +40,9 @@ _READY = "/ready"
 _READINESS: dict[int, bool] = {HTTPStatus.OK: True, HTTPStatus.SERVICE_UNAVAILABLE: False}
 _PASSED_CHECKS = b"after being ready"
 """Part of an ingester's 503 for 15 s after it is first asked, however long it has been running."""
-_SECTION = re.compile(r"^(?:ingester|ingest_storage|memberlist):.*\n(?:(?: .*)?\n)*", re.MULTILINE)
+_SECTIONS = ("ingester", "ingest_storage", "memberlist")
 """The top-level sections of a configuration that are parsed. All of it would take a second."""
+_SIMULATED_SECTIONS = (*_SECTIONS, "ingester_client", "live_store", "limits", "limits_config")
 _RING_SETTINGS = ("ingester.lifecycler.ring", "ingester.ring")
 """Where Loki and Tempo, and where Mimir, configure the ingesters' ring."""
 _LEAVING = 1
@@ -149,6 +150,12 @@ async def _with_rings(requests: Requests, view: NodeView, rings: Sequence[str]) 
     return replace(view, ring_entries=tuple(entries))
 
 
+def entries_on_page(body: bytes) -> list[RingEntry]:
+    """Return the entries on the ingesters' status page, or raise `msgspec.DecodeError`."""
+    ring = msgspec.json.decode(body, type=_Ring)
+    return [_entry(INGESTER_RINGS[0], ring, shard) for shard in ring.shards or ()]
+
+
 def _member(member: _Member) -> Member:
     name = _RANDOM_SUFFIX.sub("", member.name)
     return Member(name=name, full_name=member.name, host=member.addr, port=member.port)
@@ -188,10 +195,7 @@ async def _with_configuration(requests: Requests, view: NodeView, path: str) -> 
     if is_denied or reply.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         requests.note_gap(path, f"status {reply.status}", is_denied=is_denied)
         return view
-    sections = "".join(
-        _SECTION.findall(reply.body[:TEXT_BYTES_MAX].decode(errors="replace") + "\n")
-    )
-    if reply.status != HTTPStatus.OK or not sections:
+    if not (sections := _sections(reply, _SECTIONS)):
         return replace(view, replication_factor=0)
     try:
         (root,) = compose_all(sections, path)
@@ -208,6 +212,18 @@ async def _with_configuration(requests: Requests, view: NodeView, path: str) -> 
         replication_factor=_replication_factor(root),
         is_zone_aware="true" in zones if zones else None,
     )
+
+
+def _sections(reply: Reply | None, names: Sequence[str]) -> str:
+    """Return some top-level sections of a configuration page."""
+    if reply is None or reply.status != HTTPStatus.OK:
+        return ""
+    text = reply.body[:TEXT_BYTES_MAX].decode(errors="replace") + "\n"
+    return "".join(re.findall(rf"(?m)^(?:{'|'.join(names)}):.*\n(?:(?: .*)?\n)*", text))
+
+
+async def _read_configuration(path: str, requests: Requests) -> str:
+    return _sections(await requests.get_reply(path), _SIMULATED_SECTIONS)
 
 
 def _ring_setting(root: yaml.Node, key: str) -> list[str]:
@@ -247,6 +263,7 @@ def _api(
         fingerprints=fingerprints,
         paths=dict.fromkeys(paths, ""),
         read_node=partial(_read_node, _Pages(rings, partitions, configuration)),
+        read_configuration=partial(_read_configuration, configuration),
         port_at=("server.http_listen_port", "-server.http-listen-port"),
     )
 

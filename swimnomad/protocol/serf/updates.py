@@ -13,6 +13,7 @@ ring/model.go; prometheus/alertmanager, cluster/channel.go and silence/silence.g
 import math
 import struct
 from collections import deque
+from collections.abc import Callable
 from itertools import starmap
 from typing import Final
 
@@ -52,6 +53,7 @@ class Updates:
         queue: The updates that are being gossiped.
         heartbeats: The member's own ring entry; None if it sends no heartbeats.
         has_ring: Whether it holds the entry of any member.
+        on_fetched: Called with the bytes of the updates that are put into a packet.
     """
 
     def __init__(self, context: SerfContext, swim: SwimNode, rules: UpdateRules) -> None:
@@ -61,6 +63,7 @@ class Updates:
         self.queue = TransmitLimitedQueue(rules.multiplier(config), config.broadcasts_max)
         self.heartbeats: StartHeartbeats | None = None
         self.has_ring = False
+        self.on_fetched: Callable[[int], None] | None = None
         self._held_bytes = 0
         self._oversized: deque[Update] = deque()
         """The updates that wait for the one that is being sent over TCP."""
@@ -76,7 +79,10 @@ class Updates:
     def fetch(self, overhead: int, limit: int) -> list[bytes]:
         """Return the messages that fit in `limit` bytes, at `overhead` extra bytes each."""
         limit = self.rules.packet_bytes_max or limit
-        return self.queue.fetch(overhead, limit, self._swim.live_count)
+        messages = self.queue.fetch(overhead, limit, self._swim.live_count)
+        if messages and self.on_fetched is not None:
+            self.on_fetched(sum(map(len, messages)))
+        return messages
 
     def write_state(self) -> bytes:
         """Return the state for a push/pull. It is empty if the application has none."""

@@ -20,6 +20,14 @@ from swimnomad.scenario.steps.boots import StartStep
 _NAME_OR_GLOB = re.compile(r"[sc][\d*?\[]")
 
 
+def with_real_names(scenario: Scenario) -> Scenario:
+    """Return a scenario in which `node-1` and so on stand for nodes that it has not named."""
+    names = list(scenario.cluster.node_places)
+    aliases = {f"node-{number}": name for number, name in enumerate(names, 1)}
+    aliases |= {name: name for name in (*names, *scenario.cluster.client_places)}
+    return renamed(scenario, aliases)
+
+
 def role_names(scenario: Scenario, used: Collection[str] = ()) -> dict[str, str]:
     """Return the node that each name stands for, including its own name; see `short_names`.
 

@@ -28,13 +28,14 @@ lazy from swimnomad.products.catalog import product_named
 lazy from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 lazy from swimnomad.scenario.files.cluster_clients import with_clients
 lazy from swimnomad.scenario.files.outside import outside, unquoted_outside
+lazy from swimnomad.scenario.spec.described import with_workloads
 
 
 def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
     """Parse the `cluster` section.
 
     The settings of a `config` file become overrides, so the result does not depend on the file.
-    Clients that gossip become nodes.
+    Helm values also give the nodes, unless the section does. Clients that gossip become nodes.
     """
     folder = reader.folder
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
@@ -53,7 +54,13 @@ def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
             profile=cluster.profile if "profile" in found else config.profile,
             compat=cluster.compat if "compat" in found else config.product.compat,
             overrides={**config.settings, **cluster.overrides},
+            version=cluster.version or config.version,
+            join_self=cluster.join_self if "join-self" in found else config.joins_self,
+            unsimulated=cluster.unsimulated if "unsimulated" in found else config.unsimulated,
         )
+        has_ingesters = any(workload.is_ingester for workload in config.workloads)
+        if has_ingesters and found.keys().isdisjoint(("nodes", "zones", "regions", "groups")):
+            cluster, reader.has_own_names = with_workloads(cluster, config.workloads), True
         if config.bootstrap_expect not in ("", str(_server_count(cluster))):
             _warn_once(
                 f"{printable(found['config'].value)}: ignored bootstrap_expect; with `raft` or "

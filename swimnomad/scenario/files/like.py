@@ -13,7 +13,7 @@ from swimnomad.base.yaml_nodes import compose
 from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
 from swimnomad.errors import UsageError
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.aliases import renamed
+from swimnomad.scenario.files.aliases import with_real_names
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
@@ -25,6 +25,7 @@ from swimnomad.scenario.steps.rollout import RolloutStep, rollout_of
 _SHAPES = ("zones", "regions", "labels", "app")
 """The keys of `cluster` that are kept, because they define what the scenario tests."""
 _MAPPING, _SEQUENCE = "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"
+_STRING = "tag:yaml.org,2002:str"
 
 
 class RolledWorkload(Value, frozen=True):
@@ -77,14 +78,25 @@ class Likeness(Value, frozen=True):
             )
         sections["cluster"] = own["cluster"]
         rollout = _values(own["steps"].value[0]).get(_ROLLOUT) or _mapping({}, root)
+        has_rollout = False
         if isinstance(given := sections.get("steps"), yaml.SequenceNode):
+            has_rollout = any(_ROLLOUT in _words(step) for step in given.value)
             sections["steps"] = _sequence(
                 [_with_rollout(one, rollout) for one in given.value], given
             )
         if isinstance(given := sections.get("expect"), yaml.SequenceNode):
             kept = [check for check in given.value if all(map(self._can_check, _words(check)))]
+            if has_rollout and len(kept) < len(given.value):
+                kept += self._guards(kept, given)
             sections["expect"] = _sequence(kept, given)
         return _mapping(sections, root)
+
+    def _guards(self, checks: list[yaml.Node], at: yaml.Node) -> Iterator[yaml.Node]:
+        """Yield the checks that take the place of Raft's, unless the file has them."""
+        written = {word for check in checks for word in _words(check)}
+        for word, kind in CHECKS.items():
+            if word not in written and kind.guards_rollout(self.cluster):
+                yield yaml.ScalarNode(_STRING, word, at.start_mark, at.end_mark)
 
     def _can_check(self, word: str) -> bool:
         """Return False for a check that needs Raft or a second node, if the cluster lacks that."""
@@ -95,11 +107,8 @@ class Likeness(Value, frozen=True):
 
     def adapted(self, scenario: Scenario) -> Scenario:
         """Return a parsed scenario with the real names for `node-1` and so on, and with notes."""
-        names = list(scenario.cluster.node_places)
-        aliases = {f"node-{number}": name for number, name in enumerate(names, 1)}
-        aliases |= {name: name for name in (*names, *scenario.cluster.client_places)}
         notes = (*self.notes, *(self.rollout_notes if rollout_of(scenario) else ()))
-        return replace(renamed(scenario, aliases), notes=notes)
+        return replace(with_real_names(scenario), notes=notes)
 
 
 _ROLLOUT = word_of(RolloutStep)
@@ -123,7 +132,7 @@ def _values(node: yaml.Node | None) -> dict[str, yaml.Node]:
 
 def _mapping(values: dict[str, yaml.Node], at: yaml.Node) -> yaml.MappingNode:
     pairs = [
-        (yaml.ScalarNode("tag:yaml.org,2002:str", key, value.start_mark, value.end_mark), value)
+        (yaml.ScalarNode(_STRING, key, value.start_mark, value.end_mark), value)
         for key, value in values.items()
     ]
     return yaml.MappingNode(_MAPPING, pairs, at.start_mark, at.end_mark)

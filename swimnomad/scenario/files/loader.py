@@ -25,7 +25,7 @@ from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_b
 from swimnomad.errors import ConfigError, MalformedDocument
 from swimnomad.scenario.expect import CHECKS, conditions, is_condition
 from swimnomad.scenario.files import validate_form
-from swimnomad.scenario.files.aliases import with_role_names
+from swimnomad.scenario.files.aliases import with_real_names, with_role_names
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.document import show
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
@@ -121,7 +121,9 @@ def load_tree(
     )
 
 
-def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
+def load_text(
+    text: str, on: str = "sim", *, source: str = "scenario", program: str = ""
+) -> Scenario:
     """Load a scenario from a string; `source` replaces the file name in errors.
 
     The scenario cannot refer to other files, since it has no directory to resolve them against.
@@ -131,7 +133,7 @@ def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenar
     """
     check_backend(on)
     root = compose(text.encode(errors="surrogatepass"), source)
-    return load_nodes(root, Reader(source), source, on)
+    return load_nodes(root, Reader(source), source, on, program=program)
 
 
 def read_step(text: str, before: Scenario, on: str) -> TimedStep:
@@ -247,6 +249,8 @@ def load_nodes(
         scenario = msgspec.structs.replace(scenario, figures=figures)
     if like is not None:
         scenario = like.adapted(scenario)
+    elif reader.has_own_names and scenario.cluster.can_be_listed:
+        scenario = with_real_names(scenario)
     if program:
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)

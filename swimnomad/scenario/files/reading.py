@@ -55,6 +55,7 @@ class Reader(Document):
 
     Attributes:
         product: The cluster's product, whose own names of settings are accepted.
+        has_own_names: Whether the nodes have got their names from the cluster's `config`.
         read_policy: Reads the name of a policy, which depends on the modules of the file.
     """
 
@@ -69,6 +70,7 @@ class Reader(Document):
         super().__init__(source, folder, is_trusted=is_trusted)
         self.has_nomad_clients = has_nomad_clients
         self.product: Product | None = None
+        self.has_own_names = False
         self.read_policy: Callable[[_Node, str], object]
 
     def read(self, node: _Node, kind: Any, key: str) -> Any:  # noqa: ANN401 - any type of the model

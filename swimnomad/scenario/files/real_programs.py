@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
 from swimnomad.products.product import Product, version_in
-from swimnomad.products.program import OWN_AGENT
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
 from swimnomad.scenario.files.programs import programs_of
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -58,11 +58,13 @@ def with_real_version(scenario: Scenario) -> Scenario:
         UsageError: If the scenario names another version.
     """
     cluster, program = scenario.cluster, scenario.cluster.main_program
-    if scenario.attached or not (program.launcher and program.launcher.version_path):
+    if scenario.attached or not (program.launcher and program.launcher.version_argument):
         return scenario
-    binary = os.path.expanduser(program.binary or program.launcher.binaries[0])
+    names = program.launcher.binaries
+    binary = os.path.expanduser(program.binary or next(filter(shutil.which, names), names[0]))
     path = str(Path(program.directory, binary).absolute()) if "/" in binary else binary
-    real = _version_of(shutil.which(path, path=program.env.get("PATH")) or "")
+    found = shutil.which(path, path=program.env.get("PATH")) or ""
+    real = _version_of(found, program.launcher.version_argument)
     if real and cluster.version and not f"{real}.".startswith(f"{version_in(cluster.version)}."):
         raise UsageError(
             f"cluster.version is {cluster.version}, but the binary is {program.title} {real}; "
@@ -72,13 +74,13 @@ def with_real_version(scenario: Scenario) -> Scenario:
 
 
 @cache
-def _version_of(binary: str) -> str:
+def _version_of(binary: str, argument: str) -> str:
     """Return the version that a binary prints; empty if it cannot be run."""
     with suppress(OSError, subprocess.SubprocessError):
         done = subprocess.run(
-            [binary, "version"], stdin=subprocess.DEVNULL, capture_output=True, timeout=10
+            [binary, argument], stdin=subprocess.DEVNULL, capture_output=True, timeout=10
         )
-        return version_in(done.stdout.decode(errors="replace"))
+        return version_in((done.stdout or done.stderr).decode(errors="replace"))
     return ""
 
 
@@ -124,7 +126,7 @@ def launch_changes(scenario: Scenario) -> dict[str, str]:
 def program_notes(scenario: Scenario) -> list[str]:
     """Return sentences that say what ran, and how it differs from the scenario's product."""
     cluster, programs = scenario.cluster, programs_of(scenario)
-    titles = listed(list(dict.fromkeys(one.title for one in programs)))
+    titles = listed(list(dict.fromkeys(_title(one) for one in programs)))
     changes = [f"{name} = {value}" for name, value in launch_changes(scenario).items()]
     notes = [f"The nodes ran {titles}{f', started with {listed(changes)}' if changes else ''}."]
     if cluster.overrides and any(one.command for one in programs):
@@ -148,6 +150,10 @@ def program_notes(scenario: Scenario) -> list[str]:
             f"{listed(missed)}, which {product.title} does not let you change."
         )
     return notes
+
+
+def _title(program: Program) -> str:
+    return (program.launcher and program.launcher.title) or program.title
 
 
 def for_simulator(scenario: Scenario) -> Scenario:

@@ -20,6 +20,22 @@ def own_agent_notes(scenario: Scenario, on: str) -> Iterator[str]:
         )
 
 
+def backing_note(cluster: ScenarioCluster, on: str) -> str:
+    """Return the sentence on the real program that backs a simulated product, if there is one."""
+    product, backing = cluster.definition, cluster.definition.backing
+    if product is OWN_AGENT.definition or not capabilities(on).is_simulated:
+        return ""
+    if backing is None:
+        return f"The behaviour of {product.title} follows only from its source code."
+    compared = f"{backing.topics} were compared with real {backing.program}"
+    if backing.program != product.title:
+        return f"{compared} {backing.version}; the rest follows only from {product.title}'s source."
+    if backing.version == cluster.version:
+        return f"{compared} {backing.version}."
+    others = f"version {cluster.version}" if cluster.version else "later versions"
+    return f"{compared} {backing.version}; changes in {others} follow only from the source."
+
+
 def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     """Yield what is assumed when swimnomad's own code runs in place of a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition

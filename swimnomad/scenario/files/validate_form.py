@@ -13,7 +13,6 @@ import yaml
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import is_empty, plain_bool
 from swimnomad.scenario.expect import CHECKS, is_condition
-from swimnomad.scenario.files.link_values import DISTRIBUTIONS
 from swimnomad.scenario.spec.cluster import cluster_fields
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.problem import fields_of
@@ -22,6 +21,7 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.links import PartitionStep
+lazy from swimnomad.scenario.files.link_values import DISTRIBUTIONS
 
 TOP_KEYS = (
     "name",

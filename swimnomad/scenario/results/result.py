@@ -72,7 +72,9 @@ class Load(Value, frozen=True):
     `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
     On `sim`, `added_bytes` is the part of `bytes` that corrects for the product's message sizes.
     `connections` and `cross_zone_bytes` are the parts that were TCP connections and that went to
-    other zones. `cpu` is an estimate in cores, for the products on which it was tested.
+    other zones. `cpu` is an estimate in cores, for the products on which it was tested. On `sim`,
+    `stream_bytes` is the part for push/pulls and joins, and with `other-rings`, `update_bytes` is
+    the part for the heartbeats of all rings.
     """
 
     nodes: int
@@ -82,6 +84,8 @@ class Load(Value, frozen=True):
     connections: float | None = None
     cross_zone_bytes: float | None = None
     cpu: float | None = None
+    stream_bytes: float | None = None
+    update_bytes: float | None = None
 
 
 class MtuTraffic(Value, frozen=True):
@@ -212,6 +216,9 @@ class Result(FlatNames, frozen=True):
         leave_failure_events: The number of times that a peer took a graceful leave for a crash.
         all_down_s: The total time in which no node was running; null if there was no such time.
         ineffective_steps: The steps that had no effect, at least in one round or on one node.
+        unsimulated: What was not simulated and could have changed the outcome, apart from traffic.
+        backing: The note on the real program that backs the result; null unless a product was
+            simulated.
     """
 
     scenario: str
@@ -329,6 +336,8 @@ class Result(FlatNames, frozen=True):
         ),
     ] = None
     ineffective_steps: tuple[IneffectiveStep, ...] = ()
+    unsimulated: tuple[str, ...] = ()
+    backing: str | None = None
     _of_features: tuple[Figures, ...] = ()
     """The fields of the features, where they differ from their defaults. See `flat_fields`."""
 

@@ -65,7 +65,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _load(run: ObservedRun) -> Load | None:
     result = run.result
-    if run.facts.queues.has_load:
+    if run.facts.queues.has_load or (result.load and result.load.update_bytes):
         return result.load
     if run.steps or (
         run.scenario.cluster.runs_own_code and capabilities(result.backend).is_simulated

@@ -14,6 +14,7 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.skipping import skipped_sentences, skipped_time
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.running.unsimulated import gaps_of
 from swimnomad.scenario.steps.base.backend import Backend
 lazy from swimnomad.scenario.results.outside import with_outside
 lazy from swimnomad.scenario.results.user_failures import app_check
@@ -72,7 +73,9 @@ def _figures(
     )
     idle = run.loop.idle
     skipped = skipped_time(idle, backend.now) if scenario.skip_idle or idle else None
-    return replace(result, skipped=skipped, late_steps=run.lateness.steps)
+    gaps = gaps_of(scenario.cluster, backend.name, facts, backend.now)
+    unsimulated = tuple(gap.text for gap in gaps if gap.area != "traffic")
+    return replace(result, skipped=skipped, late_steps=run.lateness.steps, unsimulated=unsimulated)
 
 
 def _with_summary(

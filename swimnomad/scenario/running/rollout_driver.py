@@ -3,11 +3,13 @@
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from itertools import batched
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
 from swimnomad.scenario.running.loop_driver import StepRunner
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.backend import GracePeriods, ability
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import RestartStep
@@ -34,9 +36,14 @@ class RolloutDriver:
         Raises:
             OperationError: If a batch does not become ready.
         """
-        args = self._args
-        for first in range(0, len(names), args.batch):
-            await self._replace(tuple(names[first : first + args.batch]))
+        args, zones = self._args, dict[str, list[str]]()
+        for name in names:
+            zones.setdefault(self._facts.nodes.places[name] if args.by_zone else "", []).append(
+                name
+            )
+        for zone in zones.values():
+            for batch in batched(zone, args.batch, strict=False):
+                await self._replace(batch)
         await self._wait_for(self._has_recovered, args.timeout)
 
     # --- stopping and starting --------------------------------------------------------------------
@@ -45,15 +52,15 @@ class RolloutDriver:
         args, began = self._args, self._backend.now
         shutdown = self._run.cluster.definition.shutdown
         leaves = args.how == "leave" and args.grace >= shutdown.announced_after
+        for name in batch if leaves else ():
+            ability(self._backend, GracePeriods).limit_leave(name, args.grace)
         if args.surge:
             overlap = args.downtime + args.ready_after + args.pause
             await self._do(ReplaceStep(batch, how="leave" if leaves else "kill", overlap=overlap))
             await self._sleep(overlap)
             return
         await self._do(GracefulLeaveStep(batch) if leaves else KillStep(batch))
-        exit_time = min(shutdown.leave_time, args.grace) if leaves else 0.0
-        exited = max(began + exit_time, self._backend.now)
-        await self._sleep(exited + args.downtime - self._backend.now)
+        await self._sleep(args.downtime)
         if args.replaces_nodes:
             await self._do(ReplaceStep(batch))
         else:
@@ -82,10 +89,14 @@ class RolloutDriver:
             if not await self._wait_for(is_unready, args.pause):
                 return
         text = f"{some_names(batch)} did not become ready within {show_seconds(args.timeout)}"
+        text += f", because {why}" if (why := self._why_unready(batch)) else ""
         raise OperationError(f"the rollout is stuck: {text}", may_have_happened=False)
 
     async def _are_ready(self, batch: Sequence[str]) -> bool:
         return all(self._facts.nodes.lives[name] == "running" for name in batch)
+
+    def _why_unready(self, batch: Sequence[str]) -> str:
+        return ""
 
     async def _has_recovered(self) -> bool:
         return self._facts.lists.converged_since is not None

@@ -90,6 +90,8 @@ class TrafficMeter:
             connections=connections,
             cross_zone_bytes=rate("cross_zone_bytes"),
             cpu=self._cpu(messages, size, connections or 0.0) if messages else None,
+            stream_bytes=rate("stream_bytes"),
+            update_bytes=rate("update_bytes") or None,
         )
 
     def _cpu(self, messages: float, size: float, connections: float) -> float | None:

@@ -1,27 +1,116 @@
 """Withholds the verdicts and figures that depend on something that was not simulated."""
 
+from collections.abc import Iterator
+
 from msgspec.structs import replace
 
+from swimnomad.base.prose import abbreviated
+from swimnomad.products.gaps import Area, Gap, Trigger
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.faults import LEAVE
 from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.results.result import QueueResults, Result
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.spec.cluster import ClusterKeys, ScenarioCluster
+from swimnomad.scenario.spec.features import declared, feature_of
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Scene
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.tcp_packets import tcp_settings
+
+BACKLOG_DEPTH, BACKLOG_TIME = 4096, 900.0
+"""The queue depth, and the seconds of a run, from which Alertmanager would drop updates."""
+_ON_HOSTS = "run the real program on hosts"
 
 
 def as_far_as_simulated(
     result: CheckResult, expectation: Expectation, scene: Scene, scenario: Scenario
 ) -> CheckResult:
     """Return the result of a check, which is unknown if the real cluster could give another."""
-    gap = _unlimited_writers(scene, scenario)
-    if not gap and result.passed:
-        gap = unsimulated_traffic(scene) if expectation.args.NEEDS_TRAFFIC else ""
-        gap = gap or _skipped_joins(expectation, scene, scenario)
-    return result.as_unknown(f"{result.measured}, but {gap}") if gap else result
+    why = _unlimited_writers(scene, scenario)
+    for gap in gaps_of(scene.cluster, scene.backend.name, scene.facts, scene.backend.now):
+        if _can_change(gap.area, expectation.args) and (result.passed or not gap.only_adds_load):
+            why = why or gap.text
+    if not why and result.passed:
+        why = _skipped_joins(expectation, scene, scenario)
+    return result.as_unknown(f"{result.measured}, but {why}") if why else result
+
+
+def gaps_of(cluster: ScenarioCluster, on: str, facts: Facts, now: float) -> list[Gap]:
+    """Return what was not simulated, as far as a run has depended on it until now."""
+    if capabilities(on).is_attached:
+        return []
+    gaps = list(_unknown_keys(cluster))  # A real program does not get these keys either.
+    if cluster.main_program == OWN_AGENT:
+        gaps += _of_product(cluster, on)
+        for kind in declared(ClusterKeys, "keys", cluster.features):
+            gaps += cluster.of(kind).gaps(cluster, on)
+    return [
+        gap
+        for gap in gaps
+        if _was_used(gap.area, cluster, facts) and _has_happened(gap.trigger, facts, now)
+    ]
+
+
+def _unknown_keys(cluster: ScenarioCluster) -> Iterator[Gap]:
+    for area in dict.fromkeys(cluster.unsimulated.values()):
+        names = [f"`{name}`" for name, its in cluster.unsimulated.items() if its == area]
+        verb = "is" if len(names) == 1 else "are"
+        remedy = "to ignore all such keys, set `cluster.unsimulated: {}`"
+        yield Gap(area, f"{abbreviated(names)} {verb} not simulated; {remedy}")
+
+
+def _of_product(cluster: ScenarioCluster, on: str) -> Iterator[Gap]:
+    product, unsimulated = cluster.definition, "which is not simulated"
+    if product.app_gossip:
+        text = f"{product.title} also gossips {product.app_gossip}, {unsimulated}; {_ON_HOSTS}"
+        yield Gap("traffic", text, only_adds_load=True)
+    for gap in product.gaps:
+        yield gap._replace(text=f"{product.title} {gap.text}, {unsimulated}")
+    for earlier in product.differences(cluster.version):
+        if bug := earlier.bug:
+            remedy = f"set `version` to {earlier.before} or later, or {_ON_HOSTS}"
+            text = f"{product.title} {cluster.version} {bug.text}, {unsimulated}; {remedy}"
+            yield bug._replace(text=text)
+    if cluster.join_self and cluster.raft and not capabilities(on).is_exact_simulator:
+        yield Gap("joins", f"`join-self` has no effect on {on}; use `--on sim`", "failure")
+
+
+def _was_used(area: Area, cluster: ScenarioCluster, facts: Facts) -> bool:
+    """Return whether a run has needed a part of its product's behaviour."""
+    nodes = facts.nodes
+    match area:
+        case "joins":
+            has_started = cluster.start == "empty" or any(nodes.started.values())
+            return has_started or bool(facts.lists.ever_failed)
+        case "leaves":
+            return any(fault.kind is LEAVE for fault in facts.faults.all)
+        case "raft":
+            return cluster.raft
+        case "gossip" | "ring" | "traffic":
+            return True
+
+
+def _has_happened(trigger: Trigger, facts: Facts, now: float) -> bool:
+    match trigger:
+        case "always":
+            return True
+        case "failure":
+            return bool(facts.lists.ever_failed)
+        case "second-leave":
+            return facts.nodes.second_leave is not None
+        case "backlog":
+            peak = facts.queues.peak("updates")
+            return now >= BACKLOG_TIME and peak is not None and peak.depth > BACKLOG_DEPTH
+
+
+def _can_change(area: Area, check: CheckKind) -> bool:
+    """Return whether a check depends on an area. The user's own check may read anything."""
+    if area not in ("ring", "traffic") or check.NEEDS_TRAFFIC or check.code:
+        return True
+    return area == feature_of(type(check))
 
 
 def without_unsimulated_figures(result: Result, scenario: Scenario) -> Result:
@@ -62,22 +151,3 @@ def _skipped_joins(expectation: Expectation, scene: Scene, scenario: Scenario) -
         "the model skipped the joins; set `start: converged` to leave them out, or give the "
         "first step an `at` to simulate them"
     )
-
-
-def unsimulated_traffic(scene: Scene) -> str:
-    """Return what the real product would also have sent by now, with a remedy; or else nothing."""
-    cluster, product = scene.cluster, scene.cluster.definition
-    if capabilities(scene.backend.name).is_attached or cluster.main_program != OWN_AGENT:
-        return ""
-    if product.app_gossip:
-        gossip = f"{product.title} also gossips {product.app_gossip}"
-        return f"{gossip}, which is not simulated; run the real program on hosts"
-    if leave := scene.facts.nodes.second_leave:
-        for earlier in product.differences(cluster.version):
-            if earlier.second_leave_bug:
-                return (
-                    f"{leave.node} left twice, and {product.title} {cluster.version}"
-                    f" {earlier.second_leave_bug}, which is not simulated; use `prune`,"
-                    f" set `version` to {earlier.before} or later, or run the real program on hosts"
-                )
-    return ""

@@ -1,6 +1,6 @@
 """The cluster of a scenario, and the settings of its nodes. Durations are in seconds."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, cycle
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self
@@ -11,6 +11,7 @@ from msgspec.structs import FieldInfo
 from swimnomad.base.values import Value
 from swimnomad.nomad.timings import removes_dead_servers
 from swimnomad.products.agent_settings import AGENT_TYPES
+from swimnomad.products.gaps import Area, Gap
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
@@ -42,6 +43,7 @@ from swimnomad.scenario.spec.quantities import (
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.products.catalog import product_named
+lazy from swimnomad.products.workloads import Workload
 lazy from swimnomad.protocol.gossip_keys import decode_key
 lazy from swimnomad.scenario.spec.groups import Assignment
 
@@ -101,6 +103,14 @@ class ClusterKeys(Value, frozen=True, rename="kebab"):
     def for_product(self, product: Product) -> Self:
         """Return the keys that still apply when the cluster changes its product."""
         return self
+
+    def for_workloads(self, workloads: Sequence[Workload]) -> Self:
+        """Return the keys for a cluster that has a group for each of these workloads."""
+        return self
+
+    def gaps(self, cluster: ScenarioCluster, on: str) -> Iterator[Gap]:
+        """Yield what the feature cannot simulate of a cluster on a backend."""
+        yield from ()
 
     def background_rate(self, cluster: ScenarioCluster) -> float:
         """Return the updates per second that the feature makes each node send."""
@@ -170,6 +180,12 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """Parts of the nodes, by name. Each is a target, and may have its own configuration."""
     policy: PolicyName = ""
     """The user's replacement for some decisions of SWIM."""
+    join_self: bool = False
+    """Whether a server's join addresses include its own, as when all servers have the same list.
+    Its first join then succeeds even if no peer responds, and is not retried."""
+    unsimulated: dict[str, Area] = msgspec.field(default_factory=dict)
+    """The keys of the product's configuration that are not simulated, each with what it can change.
+    The checks that depend on that are unknown. `config` sets this, unless the scenario does."""
     feature_keys: Annotated[tuple[ClusterKeys, ...], NO_KEY] = ()
     """The keys of the features, where they differ from their defaults. Read them with `of`."""
 
@@ -268,7 +284,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def rejoin_interval(self) -> float:
         """Seconds between a node's joins with all seeds, which replace Serf's reconnect; or 0."""
-        interval = self.settings["reconnect_interval"] if self.definition.dskit else self.rejoin
+        has_own = self.definition.rejoins == "all"
+        interval = self.settings["reconnect_interval"] if has_own else self.rejoin
         return interval if isinstance(interval, int | float) else 0.0
 
     @property
@@ -392,6 +409,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             compat=implied.compat,
             version=self.version if is_same else "",
             clients=self.clients if is_same else 0,
+            unsimulated=self.unsimulated if is_same else {},
             feature_keys=tuple(keys.for_product(implied.definition) for keys in self.feature_keys),
         )
 

@@ -48,7 +48,13 @@ def update_rules(cluster: ScenarioCluster) -> UpdateRules | None:
     return replace(cluster.definition.updates, state_bytes=cluster.state)
 
 
-def core_settings(cluster: ScenarioCluster, settings: Mapping[str, object]) -> dict[str, object]:
-    """Return gossip settings for a core, without `reconnect_interval` if that is for rejoins."""
-    has_rejoins = cluster.rejoin or cluster.definition.dskit
+def core_settings(
+    cluster: ScenarioCluster, settings: Mapping[str, object], *, is_exact: bool = False
+) -> dict[str, object]:
+    """Return gossip settings for a core, without `reconnect_interval` if that is for rejoins.
+
+    Only the exact simulator can rejoin just the missing seeds. The model has Serf's loop instead.
+    """
+    rejoins = cluster.definition.rejoins
+    has_rejoins = cluster.rejoin or rejoins == "all" or (rejoins and is_exact)
     return {**settings, **(WITHOUT_RECONNECT if has_rejoins else {})}

@@ -131,8 +131,8 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
             product.setting(name)
         except UsageError as error:
             yield Problem(f"cluster.overrides.{name}", str(error))
-    is_command = capabilities(on).runs_programs and cluster.main_program.command
-    if product.packets == "tcp" and not capabilities(on).is_simulated and not is_command:
+    is_real = capabilities(on).runs_programs and cluster.main_program != OWN_AGENT
+    if product.packets == "tcp" and not capabilities(on).is_simulated and not is_real:
         text = f"{product.title} sends packets over TCP, which is not supported on {on}"
         yield Problem("cluster.product", f"{text}; use --on sim")
 
@@ -143,8 +143,8 @@ def _version(cluster: ScenarioCluster) -> Problems:
         yield Problem(
             "cluster.version", f"expected a version such as 1.7.3, got {cluster.version!r}"
         )
-    elif cluster.version and not (product and product.earlier):
-        yield Problem("cluster.version", "only the versions of Consul and Nomad are simulated")
+    elif cluster.version and not (product and (product.earlier or product.backing)):
+        yield Problem("cluster.version", "no particular version of this product is simulated")
 
 
 def cpu_problems(fraction: float, key: str) -> Problems:

@@ -40,6 +40,14 @@ class EventStep(StepKind, frozen=True, tag="event"):
     payload: str = ""
     target: Targets = ("random",)
 
+    def problems(self, survey: Survey, key: str) -> Problems:
+        product, size = survey.cluster.definition, len(self.payload.encode(errors="replace"))
+        if (
+            self.SENDS == "event"
+            and 0 < (most := product.event_limit(survey.cluster.version)) < size
+        ):
+            yield Problem(f"{key}.payload", f"{product.title} limits it to {most}B, got {size}B")
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
         start = run.backend.now

@@ -9,14 +9,14 @@ from typing import ClassVar, Literal
 
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Targets
-from swimnomad.scenario.steps.base.backend import Inspection
+from swimnomad.scenario.steps.base.backend import GracePeriods
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, all_steps
 from swimnomad.scenario.steps.base.survey import Survey
 
 RESTART_SECONDS = 15.0
 """Typical simulated time for a batch, besides its pauses."""
-Readiness = Literal["running", "leader", "voter"]
+Readiness = Literal["running", "leader", "voter", "ring"]
 
 
 class RolloutStep(StepKind, frozen=True, tag="rollout"):
@@ -24,10 +24,11 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
 
     With Raft, clients write through every server meanwhile. `--like` sets all arguments.
 
-    `batch` is the number of nodes that restart together (default: 1).
+    `batch` is the number of nodes that restart together (default: 1). With `by-zone: true`, the
+    zones take turns, and no batch has nodes of two zones.
 
-    `how` is the way in which a node stops: `kill` (default) or `leave`. A leave may take up to
-    `grace` (default: 30 s).
+    `how` is the way in which a node stops: `kill` (default) or `leave`. A node that has not left
+    after `grace` (default: 30 s) is killed.
 
     `downtime` is the time until a stopped node starts again (default: 2 s).
 
@@ -37,7 +38,9 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     `surge: true` starts a node with a new name before the old node stops.
 
     `ready` says when a node is ready: as soon as it is `running` (default), when it knows a
-    `leader`, or when it is also a `voter`. No node is ready before `ready-after` has passed.
+    `leader`, or when it is also a `voter`. With `ring`, an ingester is ready when its `/ready`
+    would succeed. No node is ready before `ready-after` has passed. A simulated ingester that
+    keeps its data needs that time to replay its log, and serves no requests meanwhile.
 
     `pause` is the time for which a batch must stay ready before the next one follows (default: 0).
     With `poll`, the orchestrator notices the end of that time only at this interval.
@@ -46,7 +49,8 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     5 min). At the end, the step waits at most that long for the cluster to recover.
     """
 
-    NEEDS: ClassVar = Inspection
+    IS_UNIVERSAL: ClassVar[bool] = True
+    NEEDS: ClassVar = GracePeriods
     SHORT: ClassVar[str] = "target"
     RUNS_STEPS: ClassVar[bool] = True
     ENDS_RECOVERED: ClassVar[bool] = True
@@ -57,6 +61,7 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     TEXT: ClassVar[str] = "restart {who} in a rollout, {step.batch} at a time"
     target: Targets = ("*",)
     batch: int = 1
+    by_zone: bool = False
     how: Literal["kill", "leave"] = "kill"
     grace: Duration = 30.0
     downtime: Duration = 2.0
@@ -83,7 +88,11 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
         cluster = survey.cluster
         if self.surge and not self.replaces_nodes:
             yield Problem(f"{key}.surge", "requires `name: new`")
-        if self.ready != "running" and not cluster.raft:
+        if self.by_zone and not cluster.zones:
+            yield Problem(f"{key}.by-zone", "requires cluster.zones")
+        if self.ready == "ring" and "ring" not in cluster.features:
+            yield Problem(f"{key}.ready", "ring requires the product loki, mimir or tempo")
+        if self.ready in ("leader", "voter") and not cluster.raft:
             yield Problem(f"{key}.ready", f"{self.ready} requires Raft; set cluster.raft: true")
         if not self.timeout > 0:
             yield Problem(f"{key}.timeout", "must be greater than 0 s")

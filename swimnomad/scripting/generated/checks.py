@@ -185,14 +185,17 @@ class CheckBuilder:
         """
         return CheckSpec("unhealthy-entries", {"max": max, "of": of})
 
-    def ring_quorum(self, requests: Literal["all", "writes", "reads"] = "all") -> CheckSpec:
-        """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a
-        quorum.
+    def ring_quorum(
+        self, requests: Literal["all", "writes", "reads"] = "all", *, seen_by: Targets = "*"
+    ) -> CheckSpec:
+        """The `requests` (`writes`, `reads` or `all`) have a quorum on every node, or on `seen_by`.
 
-        An entry does not count if it is unhealthy, or if its node is down, paused or partitioned
-        away. The check also fails while no node serves requests, as when all nodes are down.
+        Each node goes by its own copy of the ring. An entry does not count if it is unhealthy or
+        not `ACTIVE`, or if its node is down, starting, paused or partitioned away. The check also
+        fails while no node serves requests, as when all nodes are down. Real programs get real
+        requests.
         """
-        return CheckSpec("ring-quorum", {"requests": requests})
+        return CheckSpec("ring-quorum", {"requests": requests, "seen-by": seen_by})
 
     def leader(self, *, seen_by: Targets = "*", none: bool = False) -> CheckSpec:
         """The running servers (`seen_by`) of each region agree on one of themselves as the leader.

@@ -42,7 +42,12 @@ class ClusterOptions(TypedDict, total=False):
     seeds: int | str | Sequence[str]
     groups: Mapping[str, Mapping[str, object]]
     policy: Policy | type[Policy] | str
+    join_self: bool
+    unsimulated: Mapping[str, Literal["gossip", "joins", "leaves", "raft", "ring", "traffic"]]
     ring: int | str | Sequence[str]
+    replay_time: Duration
+    flush_time: Duration
+    other_rings: Mapping[str, Mapping[str, object]]
     app_members: str
     app_dir: str
     app_loop: Literal["asyncio", "trio"] | None
@@ -51,5 +56,5 @@ class ClusterOptions(TypedDict, total=False):
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
     """Return the options with the keys that they have in a scenario file."""
-    keys = {"raft_protocol": "raft-protocol", "name_length": "name-length", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop"}
+    keys = {"raft_protocol": "raft-protocol", "name_length": "name-length", "join_self": "join-self", "replay_time": "replay-time", "flush_time": "flush-time", "other_rings": "other-rings", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop"}
     return {keys.get(name, name): value for name, value in options.items()}

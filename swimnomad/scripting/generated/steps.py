@@ -407,22 +407,23 @@ class StepMethods[T]:
         }, options))
 
     def rollout(
-        self, target: Targets = "*", *, batch: int = 1, how: Literal["kill", "leave"] = "kill",
-        grace: Duration = "30s", downtime: Duration = "2s",
+        self, target: Targets = "*", *, batch: int = 1, by_zone: bool = False,
+        how: Literal["kill", "leave"] = "kill", grace: Duration = "30s", downtime: Duration = "2s",
         address: Literal["same", "new"] = "same", name: Literal["same", "new"] = "same",
         data: Literal["same", "empty"] = "same", surge: bool = False,
-        ready: Literal["running", "leader", "voter"] = "running", ready_after: Duration = "0s",
-        pause: Duration = "0s", poll: Duration = "0s", rollout_timeout: Duration = "300s",
-        **options: Unpack[StepOptions]
+        ready: Literal["running", "leader", "voter", "ring"] = "running",
+        ready_after: Duration = "0s", pause: Duration = "0s", poll: Duration = "0s",
+        rollout_timeout: Duration = "300s", **options: Unpack[StepOptions]
     ) -> T:
         """Restarts the nodes of `target` (default: all) in order, as an orchestrator does.
 
         With Raft, clients write through every server meanwhile. `--like` sets all arguments.
 
-        `batch` is the number of nodes that restart together (default: 1).
+        `batch` is the number of nodes that restart together (default: 1). With `by_zone=True`, the
+        zones take turns, and no batch has nodes of two zones.
 
-        `how` is the way in which a node stops: `kill` (default) or `leave`. A leave may take up to
-        `grace` (default: 30 s).
+        `how` is the way in which a node stops: `kill` (default) or `leave`. A node that has not
+        left after `grace` (default: 30 s) is killed.
 
         `downtime` is the time until a stopped node starts again (default: 2 s).
 
@@ -432,7 +433,9 @@ class StepMethods[T]:
         `surge=True` starts a node with a new name before the old node stops.
 
         `ready` says when a node is ready: as soon as it is `running` (default), when it knows a
-        `leader`, or when it is also a `voter`. No node is ready before `ready_after` has passed.
+        `leader`, or when it is also a `voter`. With `ring`, an ingester is ready when its `/ready`
+        would succeed. No node is ready before `ready_after` has passed. A simulated ingester that
+        keeps its data needs that time to replay its log, and serves no requests meanwhile.
 
         `pause` is the time for which a batch must stay ready before the next one follows (default:
         0). With `poll`, the orchestrator notices the end of that time only at this interval.
@@ -441,7 +444,7 @@ class StepMethods[T]:
         (default: 5 min). At the end, the step waits at most that long for the cluster to recover.
         """
         return self._step(StepSpec("rollout", {
-            "target": target, "batch": batch, "how": how, "grace": timed(grace),
+            "target": target, "batch": batch, "by-zone": by_zone, "how": how, "grace": timed(grace),
             "downtime": timed(downtime), "address": address, "name": name, "data": data,
             "surge": surge, "ready": ready, "ready-after": timed(ready_after),
             "pause": timed(pause), "poll": timed(poll), "timeout": timed(rollout_timeout)

@@ -15,7 +15,7 @@ def rollout_outcome(result: Result) -> Outcome:
     """
     kept_quorum = _kept_quorum(result)
     is_harmed = result.flaps > 0 if kept_quorum is None else not kept_quorum
-    if is_harmed or result.all_down_s or result.outcome == "failed":
+    if (is_harmed and not result.unsimulated) or result.all_down_s or result.outcome == "failed":
         return "failed"
     return "unknown" if _why_unknown(result) else "passed"
 
@@ -48,4 +48,6 @@ def _why_unknown(result: Result) -> str:
         return f"{product.title} also gossips {product.app_gossip}, and that is not simulated"
     if product and product.dskit and figure_of(result, "ring_write_outage_s") is None:
         return f"{product.title} had no ring with a quorum, by which to judge it"
+    if result.unsimulated:
+        return result.unsimulated[0]
     return "; ".join(f"`{check.name}`: {check.measured}" for check in result.deciding_checks)

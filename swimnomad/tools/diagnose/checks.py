@@ -202,7 +202,7 @@ def _is_zone_aware(node: NodeFacts) -> bool:
     if node.zone_aware is not None:
         return node.zone_aware
     layout = BY_NAME[node.product].layout
-    return bool(layout and layout.chart and layout.chart.is_zone_aware)
+    return bool(layout and any(chart.is_zone_aware for chart in layout.charts))
 
 
 def _replicas(nodes: Nodes) -> Problems:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from swimnomad.base.prose import listed, plural
+from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.base.values import Value
 from swimnomad.products.product import Profile
 from swimnomad.scenario.facts.events import Outcome
@@ -211,6 +211,12 @@ def _unknown_targets(scorecard: Scorecard, search: SettingsSearch) -> dict[str, 
             f"The bandwidth target is unknown: {product.title} also gossips {product.app_gossip},"
             " and that is not simulated. Measure the traffic of a real member."
         )
+    if targets.unsimulated:
+        for target in (*scorecard.ratios(), *([FLAPS] if targets.scenario else [])):
+            reasons[target] = (
+                "Whether the targets are met is unknown, because the configuration has keys that"
+                f" are not simulated: {abbreviated(targets.unsimulated)}."
+            )
     if STEPS not in scorecard.missed and any(run.has_failed_step for run in scorecard.runs):
         reasons[STEPS] = "Whether the targets are met is unknown, because a step failed in a run."
     if checks := scorecard.unknown_checks:

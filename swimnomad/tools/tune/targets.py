@@ -76,6 +76,7 @@ class Targets(Value, frozen=True):
         baseline: The name of the current settings in the answer: `current` if they come from a
             configuration, otherwise `defaults` or, if no product was named, the profile.
         assumptions: Sentences about what was assumed or ignored in the input.
+        unsimulated: The keys of the configuration that are not simulated, and could matter.
         scenario: The scenario in which no live node may flap and the leader must stay, if any.
         scenario_file: Its file, if `run` can simulate that; otherwise empty.
     """
@@ -90,6 +91,7 @@ class Targets(Value, frozen=True):
     settings: dict[str, object] = msgspec.field(default_factory=dict)
     baseline: str = "defaults"
     assumptions: tuple[str, ...] = ()
+    unsimulated: tuple[str, ...] = ()
     scenario: Scenario | None = None
     scenario_file: str = ""
 
@@ -345,6 +347,9 @@ def read_targets(
         settings=current.settings,
         baseline=baseline,
         assumptions=tuple(notes),
+        unsimulated=tuple(
+            key for key, area in current.unsimulated.items() if area in ("gossip", "traffic")
+        ),
         **{key.replace("-", "_"): one for key, one in found.items()},
     )
     return _with_probes(targets, file)
@@ -372,6 +377,8 @@ def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> T
         current = _configured(found["current"], cluster.definition, None)
         settings, profile = settings | current.settings, current.profile
         notes += current.notes
+        unsimulated = cluster.unsimulated | current.unsimulated
+        cluster = msgspec.structs.replace(cluster, unsimulated=unsimulated)
     if "false-positives" in found:
         notes.append(
             "The false positive rate was not used, because a scenario does not say how often its"
@@ -387,6 +394,7 @@ def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> T
         settings=settings,
         baseline="current" if settings or "current" in found else "defaults",
         assumptions=tuple(notes),
+        unsimulated=tuple(cluster.unsimulated),
         scenario_file=file,
         scenario=msgspec.structs.replace(
             scenario, cluster=msgspec.structs.replace(cluster, scale=1.0)

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.features.servers import running
 from swimnomad.features.servers.access import leading
 from swimnomad.features.servers.history import (
     AccessKind,
@@ -20,6 +21,7 @@ from swimnomad.scenario.launching.sim import simulated_run
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.running.playing import Player
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.links import PartitionStep
 
@@ -160,6 +162,18 @@ expect: [leader: {none: true}]
     )
     assert failed.name == "step 2 (kill)"
     assert failed.measured == "leader: there is no leader at this point of the run"
+
+
+def test_step_keeps_the_leader_that_it_waited_for_if_real_agents_are_then_too_busy(monkeypatch):
+    answers = iter(["node-2"])
+
+    async def leading(*_):
+        return next(answers, None)
+
+    monkeypatch.setattr(running, "leading", leading)
+    monkeypatch.setattr(running, "capabilities", lambda _: capabilities("hosts"))
+    result = run(FIVE + "steps: [{kill: leader}]\nexpect: [{detected: node-2, within: 1m}]")
+    assert result.passed
 
 
 def test_leader_checks_report_no_leader_without_a_quorum() -> None:

@@ -36,7 +36,7 @@ def built_in(name, program):
     ("text", "error"),
     [
         ("cluster: {program: consol}", "did you mean 'consul'"),
-        ("cluster: {program: loki}", "cannot start 'loki'"),
+        ("cluster: {program: tempo}", "cannot start 'tempo'"),
         ("cluster: {kind: {consul: node-1}}", "Consul and swimnomad do not accept each other"),
         ("cluster: {kind: {nomad: node-1}, raft: true}", "cannot share a Raft cluster"),
         ("cluster: {kind: {nomad: node-1, serf: node-*}}", "node-1 already runs nomad"),

@@ -23,8 +23,8 @@ ANSWERS = {
     [file for name in ("load", "fleet") for file in sorted((EXAMPLES / name).glob("*.yaml"))],
     ids=lambda file: file.stem,
 )
-def test_example_is_valid_on_the_model(file) -> None:
-    assert load_scenario(file, "model").description
+def test_example_is_valid(file) -> None:
+    assert load_scenario(file, "sim" if file.stem == "zone-rollout" else "model").description
 
 
 @pytest.mark.long

@@ -39,7 +39,11 @@ class _Leaver:
         await Wait(lambda wake: loop.set_timer("leaving", loop.now + seconds, partial(wake, None)))
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Do nothing: the cluster updates the Serf snapshot when the process ends."""
+        """Wait as the product does. The cluster updates the Serf snapshot when the process ends."""
+        shutdown = self._server.settings.shutdown
+        waits = {LeaveStep.GOSSIP: shutdown.wan_leave_time, LeaveStep.REMOVAL: shutdown.drain_time}
+        if seconds := waits.get(step):
+            await self.sleep(seconds)
 
     async def execute(self, make: Callable[[Operation], Value]) -> Event:
         def begin(wake: Wake) -> None:

@@ -11,6 +11,7 @@ from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.server_core.identity import UUID_PROTOCOL
 from swimnomad.nomad.timings import GRACEFUL_TIMEOUT, HeartbeatSettings
+from swimnomad.products.product import Shutdown
 from swimnomad.protocol.raft.config import RaftConfig, timings
 
 
@@ -38,6 +39,7 @@ class RaftSettings(Value, frozen=True):
     removes_unknown: bool = False
     keeps_stats: bool = True
     removes_dead_singly: bool = True
+    shutdown: Shutdown = Shutdown()
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

@@ -11,11 +11,15 @@ With a full disk, a leader steps down and a follower rejects entries, but both k
 voting: BoltDB stores a term in a page that it has already allocated. Such a server can even win an
 election, and then steps down again.
 
+A leader stops replicating to a server as soon as it has sent the entry that removes it. That server
+never learns that the entry was committed, and starts an election if it keeps running. Without
+pre-vote, it then deposes the leader when it returns.
+
 Nomad's peers do not follow a voter to a new address, but it can win an election from there. For
 Consul that is left out, since the outages of real rollouts are longer than it would predict.
 
 Source: hashicorp/raft v1.7.3, replication.go, heartbeat; raft.go, processHeartbeat, leaderLoop,
-dispatchLogs, appendEntries, requestVote.
+dispatchLogs, appendEntries, requestVote, startStopReplication.
 """
 
 import random
@@ -30,11 +34,19 @@ from swimnomad.features.servers.sim.server import SimServer
 from swimnomad.features.servers.sim.settings import server_id_of
 from swimnomad.features.servers.sim.transport import Visitor
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.server_core.identity import Recipient
 from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.state.commands import Command
 from swimnomad.protocol.raft.effects import Answer, Effect, Send
 from swimnomad.protocol.raft.events import BecameLeader
-from swimnomad.protocol.raft.inputs import RaftInput, ReadIndex, StandAside, TakePart
+from swimnomad.protocol.raft.inputs import (
+    Failure,
+    RaftInput,
+    ReadIndex,
+    RequestFailed,
+    StandAside,
+    TakePart,
+)
 from swimnomad.protocol.raft.lanes import Lane, lane_of
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
@@ -96,6 +108,14 @@ class UpstreamServer(SimServer):
         super().announce(event)
         if isinstance(event, BecameLeader):
             self._step_down_if_full()
+
+    def send(self, effect: Send, recipient: Recipient) -> None:
+        request, known = effect.request, self.node.configuration
+        is_removed = isinstance(request, AppendEntries) and not known.by_address(effect.to)
+        if is_removed and self.node.stats(self.loop.now).is_configuration_committed:
+            self.core.give(RequestFailed(effect.number, Failure.LOST, "it has been removed"))
+        else:
+            super().send(effect, recipient)
 
     def _step_down_if_full(self) -> None:
         if self._disk.is_full and self.node.state is State.LEADER:

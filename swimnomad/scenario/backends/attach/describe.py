@@ -26,6 +26,7 @@ from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.settings import configuration_in
 from swimnomad.products.configuration.values import last_value
 from swimnomad.products.dskit import DSKIT
+from swimnomad.products.gaps import Area
 from swimnomad.products.nomad import NOMAD
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.expect import CHECKS
@@ -206,22 +207,24 @@ def timings_of(
     is_own = product is OWN_AGENT.definition
     profile, settings, scale = product.profile, {}, 1.0
     config, problem = None, ""
+    unsimulated: dict[str, Area] = {}
     try:
         config = configuration_in(documents, documents[0].path, product) if documents else None
     except UsageError as error:
-        problem = printable(f" ({error})")
+        problem, unsimulated = printable(f" ({error})"), {"its configuration": "gossip"}
     if config is None:
         notes.append(
             f"Could not read the gossip settings{problem}, "
             f"so those of {product.title} were assumed."
         )
     else:
-        profile, settings = config.profile, config.settings
+        profile, settings, unsimulated = config.profile, config.settings, config.unsimulated
         notes += [note for note in config.notes if "; assumed " in note]
         notes += config.unread
     flag = last_value(documents, ("-profile",))
     if protocol := re.fullmatch("[23]", last_value(documents, ("-raft-protocol",))):
         settings["raft_protocol"] = int(protocol[0])
+        unsimulated.pop("raft-protocol", None)
     if is_own:
         # Scenarios turn coordinates off, but by default an agent sends them in every ack.
         settings.setdefault("coordinates", GossipConfig().coordinates)
@@ -232,4 +235,7 @@ def timings_of(
         profile=next((name for name in product.profiles if name == flag), profile),
         scale=scale,
         overrides=settings,
+        version=config.version if config else "",
+        join_self=bool(config and config.joins_self),
+        unsimulated=unsimulated,
     )

@@ -1,25 +1,32 @@
 """Reads a running cluster for `--like`. It sends only read requests, and injects no fault."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import abbreviated, listed, natural_order, plural
+from swimnomad.base.prose import abbreviated, natural_order, plural
 from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.clusters.places.kubernetes import KubernetesPlace
 from swimnomad.clusters.places.place import AttachOptions, Place
 from swimnomad.errors import ClusterRefusal
-from swimnomad.products.configuration.settings import unsimulated_keys
+from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.nomad import NOMAD
 from swimnomad.products.product import version_in
 from swimnomad.products.state.views import NodeView
 from swimnomad.scenario.backends.attach.describe import attach, timings_of
+from swimnomad.scenario.backends.attach.like_ring import (
+    INGESTERS,
+    effective_configuration,
+    ingester_zones,
+    workloads_of,
+)
 from swimnomad.scenario.backends.attach.like_workload import workload_rollout
 from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.described import with_workloads
 from swimnomad.scenario.spec.targets import is_name
 from swimnomad.scenario.steps.rollout import RolloutStep
 
@@ -48,15 +55,19 @@ async def _read(running: RunningCluster, target: str) -> Likeness:
     # The leader's view has Autopilot's settings.
     view = max(views, key=lambda one: (len(one.settings or ()), len(one.alive)), default=NodeView())
     notes = list(place.notes)
-    cluster = _with_members(_settings(nodes[0], view, notes), nodes, view)
+    zones = ingester_zones(nodes, views)
+    model = next((node for node in nodes if node.name in zones), nodes[0])
+    cluster = _settings(model, await effective_configuration(place, model, views), view, notes)
+    cluster = _with_members(cluster, nodes, view, zones)
     if cluster.definition.earlier:  # The other products are simulated in one version only.
-        cluster = replace(cluster, version=version_in(view.version) or await nodes[0].version())
+        version = version_in(view.version) or await nodes[0].version()
+        cluster = replace(cluster, version=version or cluster.version)
     if isinstance(place, KubernetesPlace):
         rollout, rolled, rollout_notes = await workload_rollout(place, cluster)
         cluster = replace(cluster, version=cluster.version or version_in(place.image_tag))
     else:
         rollout, rolled, rollout_notes = _plain_rollout(nodes[0]), None, [_plain_note(nodes[0])]
-    notes = [_summary(place, cluster), *notes, *_limits(place, cluster, nodes, view)]
+    notes = [_summary(place, cluster), *notes, *_limits(place, cluster, model, view)]
     return Likeness(
         target, cluster, rollout, _for_output(notes), _for_output(rollout_notes), rolled
     )
@@ -90,14 +101,19 @@ async def _read_views(running: RunningCluster) -> list[NodeView]:
     return [view for view in views if view.has_answered]
 
 
-def _settings(node: AttachedNode, view: NodeView, notes: list[str]) -> ScenarioCluster:
+def _settings(
+    node: AttachedNode, documents: Sequence[ConfigDocument], view: NodeView, notes: list[str]
+) -> ScenarioCluster:
     """Return a cluster with the settings of a node. Those from its API are the ones in effect."""
     assumptions: list[str] = []
-    cluster = timings_of(node.documents, node.program, assumptions)
+    cluster = timings_of(documents, node.program, assumptions)
     if assumptions and view.settings:
         assumptions = ["Assumed the defaults for the settings that the API does not show."]
     notes += assumptions
-    product, defaults = cluster.definition, cluster.definition.values(version=view.version)
+    product, defaults = (
+        cluster.definition,
+        cluster.definition.values(version=view.version or cluster.version),
+    )
     shown: dict[str, object] = {**(view.settings or {})}
     shown |= {"raft_protocol": view.raft.protocol} if view.raft else {}
     shown |= {"encrypt": view.is_encrypted} if view.is_encrypted is not None else {}
@@ -108,9 +124,15 @@ def _settings(node: AttachedNode, view: NodeView, notes: list[str]) -> ScenarioC
 
 
 def _with_members(
-    cluster: ScenarioCluster, nodes: Sequence[AttachedNode], view: NodeView
+    cluster: ScenarioCluster,
+    nodes: Sequence[AttachedNode],
+    view: NodeView,
+    zones: Mapping[str, str],
 ) -> ScenarioCluster:
-    """Add the place's nodes, and the other members that a view has. Servers come first."""
+    """Add the place's nodes, and the other members that a view has. Servers come first.
+
+    `zones` has the zone of each ingester.
+    """
     is_server = {node.name: node.is_server for node in nodes}
     known = {text for node in nodes for text in (node.name, node.member, *node.hosts)}
     known |= {node.view.name for node in nodes if node.view}
@@ -119,6 +141,9 @@ def _with_members(
             is_server[member.name] = bool(member.raft_address)
     ordered = sorted(is_server, key=lambda name: not is_server[name])
     names = [name if is_name(name) else f"member-{rank}" for rank, name in enumerate(ordered, 1)]
+    if cluster.definition.ingesters:
+        workloads = workloads_of(dict(zip(ordered, names, strict=True)), zones)
+        return replace(with_workloads(cluster, workloads), start="ready")
     servers = tuple(names[: sum(is_server.values())])
     clients = sum(not client.is_down for client in view.clients or ())
     return replace(
@@ -148,11 +173,15 @@ def _summary(place: Place, cluster: ScenarioCluster) -> str:
     roles = f", of which {servers} {'is a server' if servers == 1 else 'are servers'}"
     version = f", version {cluster.version}" if cluster.version else ""
     size = f"{plural(len(names), 'member')} ({abbreviated(names)})"
+    if cluster.definition.ingesters:
+        ingesters = sum(group == INGESTERS for group in cluster.node_groups.values())
+        size += f", with {plural(ingesters, 'ingester')}"
+        size += f" in {plural(len(cluster.zones), 'zone')}" if cluster.zones else ""
     return f"Read {place.title}{version}: {size}{roles if servers else ''}."
 
 
 def _limits(
-    place: Place, cluster: ScenarioCluster, nodes: Sequence[AttachedNode], view: NodeView
+    place: Place, cluster: ScenarioCluster, model: AttachedNode, view: NodeView
 ) -> Iterator[str]:
     """Yield what was not read, and what is not simulated."""
     product = cluster.definition
@@ -166,9 +195,6 @@ def _limits(
     regions = {node.region for node in place.roster.members.values()}
     if len(pools) > 1 or len(regions) > 1:
         yield "Other regions were left out."
-    ignored = unsimulated_keys(product, nodes[0].documents)
-    if ignored := [key for key in ignored if key != product.shutdown.setting]:
-        yield f"Not simulated: {listed(ignored)}."
-    if product.dskit:
-        yield "The hash ring, which decides whether writes succeed, is not simulated."
-    yield f"Assumed that all nodes have the settings of {nodes[0].name}. The network was not read."
+    if cluster.unsimulated:
+        yield f"Not simulated: {abbreviated(list(cluster.unsimulated))}."
+    yield f"Assumed that all nodes have the settings of {model.name}. The network was not read."

@@ -17,6 +17,7 @@ from swimnomad.errors import ClusterRefusal
 from swimnomad.products.joining import Fact
 from swimnomad.products.product import is_before
 from swimnomad.products.state.views import NodeView
+from swimnomad.scenario.backends.attach.like_ring import INGESTERS
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
@@ -24,11 +25,11 @@ from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
 _NEEDS_LEADER = re.compile(
     r"agent/health|autopilot/health|list-peers|leader.*\b(?:grep|jq)\b", re.DOTALL
 )
-_RANDOM_NAME_AT = ("randomize_node_name", "-memberlist.randomize-node-name")
 _READY_TEXTS: dict[Readiness, str] = {
     "running": "runs",
     "leader": "knows a leader",
     "voter": "knows a leader and is a voter",
+    "ring": "has been ACTIVE in the ring for its `min_ready_duration`",
 }
 
 
@@ -60,7 +61,9 @@ async def workload_rollout(
         notes.append("Assumed that the data outlasts a pod: the data directory was not found.")
     step, stop_delay = _with_shutdown(step, group, node, notes)
     step = _with_identity(step, group, node, is_volatile=bool(facts.volatile_data))
-    step = _with_probe(step, group.program.container.readiness_probe, has_raft=cluster.raft)
+    step = _with_probe(step, group.program.container.readiness_probe, cluster)
+    if step.by_zone and not cluster.zones:
+        step = replace(step, by_zone=False)
     others = [workload.resource for workload in candidates if workload not in zones]
     if others:
         example = f"k8s:{objects.name}/{inventory.groups[others[0]].name}"
@@ -95,9 +98,10 @@ def _unread_notes(objects: NamespaceFacts) -> Iterator[str]:
 def _restarted_with(
     workload: WorkloadFacts, candidates: Sequence[WorkloadFacts]
 ) -> list[WorkloadFacts]:
-    """Return a workload and, unless an operator paces them, the other zones of its component."""
-    group = workload.policy.rollout_group
-    if not group or workload.policy.strategy == "OnDelete":
+    """Return a workload and, unless the user deletes the pods, the other zones of its component."""
+    policy, group = workload.policy, workload.policy.rollout_group
+    is_paced = controllers.is_run_by_operator(policy) and workload.is_ingester
+    if not group or (policy.strategy == "OnDelete" and not is_paced):
         return [workload]
     return [other for other in candidates if other.policy.rollout_group == group]
 
@@ -105,10 +109,13 @@ def _restarted_with(
 def _with_zones(
     zones: Sequence[WorkloadFacts], names: Mapping[str, Sequence[str]], notes: list[str]
 ) -> RolloutStep:
-    """Return the rollout of workloads whose controllers start at once, and keep the same pace."""
+    """Return the rollout of workloads that take turns, or start at once and keep the same pace."""
     steps = [_with_strategy(zone, names[zone.resource], notes) for zone in zones]
     if len(steps) == 1:
         return steps[0]
+    if controllers.is_run_by_operator(zones[0].policy):
+        targets = tuple(chain.from_iterable(step.target for step in steps))
+        return replace(steps[0], target=targets, by_zone=True)
     notes.append(
         "One `helm upgrade` changes all zones, and no operator makes them wait for each other. With"
         " several zones of ingesters down, writes fail."
@@ -196,24 +203,25 @@ def _configured(group: Group, fact: Fact) -> str:
 
 
 def _keeps_name(group: Group) -> bool:
-    """Return whether a new pod has the member name of the one that it replaces."""
+    """Return whether a new pod is the same node as the one that it replaces."""
     product, spec = group.program.product, group.model.spec
     name = _configured(group, Fact.NODE_NAME)
-    if product.dskit:  # It adds a random suffix even to a configured name.
-        if group.setting(_RANDOM_NAME_AT).lower() != "false":
-            return False
-    elif product.logs and product.logs.random_names and not name:
+    # A dskit pod keeps its ring entry, and `randomize_node_name` decides about its member name.
+    if not product.dskit and product.logs and product.logs.random_names and not name:
         return False
     if group.resource.startswith("daemonset/"):
         return name == spec.node_name if name else spec.host_network
     return group.resource.startswith("statefulset/")
 
 
-def _with_probe(step: RolloutStep, probe: Probe | None, *, has_raft: bool) -> RolloutStep:
+def _with_probe(step: RolloutStep, probe: Probe | None, cluster: ScenarioCluster) -> RolloutStep:
     if probe is None:
         return step
     ready: Readiness = "running"
-    if has_raft and _NEEDS_LEADER.search(probe.text):
+    has_ingesters = any(cluster.node_groups.get(name) == INGESTERS for name in step.target)
+    if has_ingesters and "/ready" in probe.text:
+        ready = "ring"
+    elif cluster.raft and _NEEDS_LEADER.search(probe.text):
         ready = "voter" if "voter" in probe.text else "leader"
     # On average, half a period passes before a probe sees a change.
     return replace(
@@ -240,6 +248,7 @@ def _describe(step: RolloutStep, zones: Sequence[WorkloadFacts], group: Group) -
         condition = f"{_READY_TEXTS[step.ready]}, but not before {step.ready_after:g} s"
         ready = f"Assumed that its probe passes when it {condition}."
     resources, batch = listed([zone.resource for zone in zones]), plural(step.batch, "pod")
+    order = f"zone by zone, {order}" if step.by_zone else order
     return [
         f"Read {resources}: a rollout replaces {batch} at a time, {order}, with a pause of"
         f" {step.pause:g} s. A pod {stop}, and returns with {identity}.",

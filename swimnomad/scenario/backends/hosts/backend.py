@@ -86,6 +86,10 @@ class HostsBackend(AgentsBackend):
             if node.program.restart_after and node.has_ended:  # The clock was not running yet.
                 self._on_restartable_exit(name, node.program.restart_after)
 
+    def limit_leave(self, name: str, seconds: float) -> None:
+        """Implement `GracePeriods`."""
+        self.fleet.nodes[name].grace = seconds
+
     async def start_tools(self) -> None:
         await self.fleet.start_tools()
 
@@ -127,6 +131,8 @@ class HostsBackend(AgentsBackend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. The faults of its disk apply again once it is ready."""
+        if self.spec.zones:  # A node that replaces another has that node's zone.
+            self.fleet.nodes[name].zone = self.facts.nodes.places[name]
         await super().restart(
             name, settings, same_data=same_data, new_address=new_address, join=join
         )

@@ -101,6 +101,7 @@ class HostsFleet(Fleet):
         node = HostNode(name, number, settings.program, directory, self._client)
         node.member, node.aliases = f"{name}.{self._region}" if self._region else name, (name,)
         node.is_client = name in self._cluster.tool_nodes
+        node.zone = self._cluster.node_places.get(name, "") if self._cluster.zones else ""
         self._settings[name] = settings
         self._roster.add(node)
 
@@ -183,12 +184,15 @@ class HostsFleet(Fleet):
         seeds = [one for one in peers if one.is_running]
         if node.program.launcher:  # The products keep retrying, so a seed may start later.
             seeds += [one for one in peers if not one.is_running]
+        del seeds[SEEDS_MAX:]
+        if cluster.join_self and settings.is_server and settings.joins:
+            seeds.append(node)
         setup = NodeSetup(
             name=node.name,
             host=node.host,
             directory=node.directory,
             data=node.directory / "data",
-            seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:SEEDS_MAX]),
+            seeds=tuple(f"{one.host}:{one.port}" for one in seeds),
             pool=tuple(f"{one.host}:{one.port}" for one in (node, *peers)),
             gossip=self._gossip(node),
             profile=cluster.profile,
@@ -197,6 +201,7 @@ class HostsFleet(Fleet):
             is_added_server=settings.is_server and node.name not in cluster.node_regions,
             may_leave=self._may_leave,
             region=self._region,
+            zone=node.zone,
             journal=node.directory / JOURNAL if self._has_journals and not settings.key else None,
         )
         await node.start(setup, [f"{one.host}:{one.port}" for one in peers], self._nursery)

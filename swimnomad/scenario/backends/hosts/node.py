@@ -1,5 +1,6 @@
 """Runs a node's program on a host: swimnomad's agent, a product or a command."""
 
+import math
 import os
 import re
 import shutil
@@ -92,7 +93,7 @@ def _executable(program: Program) -> list[str]:
             return [os.path.abspath(path)]
     raise UsageError(
         f"cannot find {' or '.join(launcher.binaries)} on PATH; "
-        f"install {program.title}, or give its path with --binary"
+        f"install {launcher.title or program.title}, or give its path with --binary"
     )
 
 
@@ -125,10 +126,14 @@ class HostNode(ProgramNode):
         """Called if a test program exits with 0."""
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
         """Called with a headline if a test fails, a thread crashes, or an assertion is logged."""
+        self.zone = ""
+        self.grace: float | None = None
+        """Seconds after which the next leave ends with a kill, and without an error."""
         self.has_member_list = False
         self._secrets: list[KnownSecrets] = []
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
+        self._working_directory: Path | None = None
         self._is_stopping = False
         self._ended = trio.Event()
 
@@ -171,11 +176,13 @@ class HostNode(ProgramNode):
         self._secrets.append(KnownSecrets(variables))
         setup.data.mkdir(parents=True, exist_ok=True)
         note_variables(self.directory, variables)
+        self._working_directory = None
         if program.launcher:
             launch = program.launcher.launch(setup)
             for path, text in launch.files.items():
                 path.write_text(text, encoding="utf-8")
             start += launch.arguments
+            self._working_directory = launch.directory
         start += expand(program.command[1:] or program.args, self._values)
         self.logged, self._unparsable_since, self.has_member_list = {}, {}, not self.is_tool
         self._is_stopping, self._ended = False, trio.Event()
@@ -193,7 +200,7 @@ class HostNode(ProgramNode):
                 stdin=stdin,
                 stdout=subprocess.PIPE,
                 stderr=stderr,
-                cwd=self.program.directory or None,
+                cwd=self.program.directory or self._working_directory,
                 env={**os.environ, **_ENVIRONMENT, **extra},
                 start_new_session=True,
                 preexec_fn=partial(take_host_name, self.name) if self.program.command else None,
@@ -364,10 +371,20 @@ class HostNode(ProgramNode):
         """Make the program leave the cluster, and wait until it has exited.
 
         Raises:
-            OperationError: If it does not exit in time. It is killed then.
+            OperationError: If it has no `grace`, and does not exit in time. It is killed then.
         """
+        grace, self.grace, self._is_stopping = self.grace, None, True
+        with trio.move_on_after(math.inf if grace is None else grace):
+            await self._ask_to_leave()
+            with trio.move_on_after(LEAVE_TIME if grace is None else math.inf):
+                await self._ended.wait()
+                return
+        await self.kill()
+        if grace is None:
+            raise self.error(f"was still running {LEAVE_TIME:g} s after it was asked to leave")
+
+    async def _ask_to_leave(self) -> None:
         assert self._process is not None
-        self._is_stopping = True
         launcher = self.program.launcher
         if launcher and "leave" in launcher.requests:
             try:
@@ -378,11 +395,6 @@ class HostNode(ProgramNode):
         else:
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.Signals[f"SIG{self.program.leave_signal}"])
-        with trio.move_on_after(LEAVE_TIME):
-            await self._ended.wait()
-            return
-        await self.kill()
-        raise self.error(f"was still running {LEAVE_TIME:g} s after it was asked to leave")
 
     async def stop(self) -> None:
         """Stop the program at the end of the run."""

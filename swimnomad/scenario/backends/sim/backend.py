@@ -1,5 +1,6 @@
 """The `sim` backend: runs scenarios deterministically from a seed, in virtual time."""
 
+import math
 import random
 from collections.abc import Callable, Container, Coroutine, Mapping, Sequence
 from copy import copy
@@ -21,7 +22,7 @@ from swimnomad.protocol.serf.inputs import (
     SetTags,
 )
 from swimnomad.protocol.swim.events import JoinFinished
-from swimnomad.protocol.swim.inputs import JoinTarget, Leave
+from swimnomad.protocol.swim.inputs import JoinTarget
 from swimnomad.scenario.backends.shared.feature_parts import FeatureParts
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
@@ -129,6 +130,7 @@ class SimBackend(Backend):
         self.parts: list[Part] = []
         self._features, self._feature_parts = features, FeatureParts(self)
         self._names: dict[str, str] = {}
+        self._graces: dict[str, float] = {}
         self.watch: SimWatch | None = None
         """Emits the traffic and the packets; None if the run has no sink."""
         self.cores = NodeCores(self.spec)
@@ -209,7 +211,7 @@ class SimBackend(Backend):
         self.parts.append(self._gossip)
 
     def _start_rejoins(self, cluster: ScenarioCluster) -> None:
-        if cluster.rejoin or cluster.definition.dskit:
+        if cluster.rejoin or cluster.definition.rejoins:
             self.loads.append(rejoins := Rejoins(self.cluster, cluster, self.cores))
             self.parts.append(rejoins)
 
@@ -349,19 +351,28 @@ class SimBackend(Backend):
                 reasons = "; ".join(reason for _, reason in outcome.failures)
                 raise OperationError(f"{name} could not join: {reasons}", may_have_happened=False)
 
+    def limit_leave(self, name: str, seconds: float) -> None:
+        """Implement `GracePeriods`."""
+        self._graces[name] = seconds
+
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
         if self._logs is not None:
             self._logs.note_leave(names)
+        deadline = self.now + min((self._graces.pop(name, math.inf) for name in names), default=0)
         try:
-            await self._leave(names)
+            await self._leave(names, deadline)
         except OperationError:
             self._stop(names)  # A real agent exits even if its leave times out.
             raise
+        for name in names if self.now >= deadline else ():
+            if self.cluster.host(name).is_running:
+                self.cluster.kill(name)
         self._stop(names)
 
-    async def _leave(self, names: Sequence[str]) -> None:
-        await self._operations.finish(names, Leave, "leave")
+    async def _leave(self, names: Sequence[str], deadline: float) -> None:
+        """Wait until the nodes have left, but not beyond `deadline`."""
+        await self._operations.leave(names, deadline)
 
     def _stop(self, names: Sequence[str]) -> None:
         for name in names:
@@ -494,7 +505,10 @@ class SimBackend(Backend):
         connections = traffic.sendings if network.send_over_tcp else traffic.streams_opened
         cross_zone = round(traffic.cross_zone_bytes_sent * sent / (traffic.bytes_sent or 1))
         return Usage(
-            traffic.sendings, sent, added, connections, cross_zone if network.has_zones else None
+            *(traffic.sendings, sent, added, connections),
+            cross_zone if network.has_zones else None,
+            traffic.stream_bytes_sent,
+            traffic.update_bytes_sent,
         )
 
     async def total_usage(self) -> Usage | None:

@@ -49,7 +49,7 @@ class NodeCores:
         self._moves: Counter[str] = Counter()
         """The number of times that each node has changed its address."""
         self._suffixes: dict[str, str] = {}
-        """The random suffix of each dskit node that has had a new member name."""
+        """The random suffix of each node that has had a new member name."""
 
     def added_bytes(self, host: str, traffic: Traffic) -> int:
         """Return how many more bytes the product would have sent than a host has."""
@@ -78,13 +78,15 @@ class NodeCores:
         self._moves[name] += 1
 
     def _randomize_name(self, name: str, settings: NodeSettings) -> None:
-        """Give a dskit node one member name for each address that it has had.
+        """Give a node of dskit or Alertmanager one member name for each address that it has had.
 
-        dskit takes a new name at every start. At the same address, the old name is kept here, as
-        it is on the model. Source: kv/memberlist/memberlist_client.go, buildMemberlistConfig.
+        Both take a new name at every start. At the same address, the old name is kept here, as
+        it is on the model.
+
+        Source: grafana/dskit, kv/memberlist/memberlist_client.go, buildMemberlistConfig.
         """
-        is_dskit = self._product.dskit and not (self._cluster.raft or self._cluster.runs_own_code)
-        if is_dskit and settings.values["randomize_node_name"] and (moves := self._moves[name]):
+        renames = self._product.renames and not (self._cluster.raft or self._cluster.runs_own_code)
+        if renames and settings.values["randomize_node_name"] and (moves := self._moves[name]):
             self._suffixes[name] = f"-{random.Random(f'{name}/{moves}').randbytes(4).hex()}"
         else:
             self._suffixes.pop(name, None)
@@ -110,6 +112,7 @@ class NodeCores:
             is_client=cluster.raft and not settings.is_server,
             advertise=settings.values["advertise_addr"],
             rejoins=self._rejoins(settings),
+            joins_itself=cluster.join_self and settings.is_server,
         )
 
     def _rejoins(self, settings: NodeSettings) -> Literal["always", "unless-left", "never"]:
@@ -167,7 +170,9 @@ class NodeCores:
         )
         tags = in_go_order(tags | self._scenario_tags(settings), node_id)
         config = SerfConfig(swim=swim, tags=tags, updates=update_rules(cluster))
-        return serf_settings(core_settings(cluster, {**USUAL, **settings.gossip}), config)
+        return serf_settings(
+            core_settings(cluster, {**USUAL, **settings.gossip}, is_exact=True), config
+        )
 
     def _agent_config(self, spec: NodeSpec) -> TunedAgent:
         name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)

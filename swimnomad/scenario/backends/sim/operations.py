@@ -52,14 +52,14 @@ class Operations:
             outcomes.append(outcome)
         return outcomes
 
-    async def leave_in_stages(self, names: Sequence[str]) -> None:
-        """Make servers or applications leave, and wait until all have left."""
+    async def leave(self, names: Sequence[str], deadline: float) -> None:
+        """Make nodes leave, and wait until all have left, but not beyond `deadline`."""
         left: dict[str, None] = {}
         for name in names:
             self._cluster.leave(name, partial(left.setdefault, name))
         limit = self._cluster.world.now + OPERATION_TIMEOUT * max(self._scale, 1.0)
-        await run_until(limit, lambda: len(left) < len(names))
-        for name in names:
+        await run_until(min(limit, deadline), lambda: len(left) < len(names))
+        for name in names if limit < deadline else ():
             if name not in left:
                 raise _timeout("leave", name)
 

@@ -1,9 +1,11 @@
 """Makes simulated nodes join their seeds again at an interval, as dskit's `rejoin_interval` does.
 
 Every rejoin is a push/pull with each address that the join addresses resolve to, including the
-node's own. Only the nodes whose process exists are resolved.
+node's own. Only the nodes whose process exists are resolved. Alertmanager joins only the peers that
+it does not list.
 
-Source: grafana/dskit, kv/memberlist/memberlist_client.go, running and joinMembersInBatches.
+Source: grafana/dskit, kv/memberlist/memberlist_client.go, running and joinMembersInBatches;
+prometheus/alertmanager v0.25.0, cluster/cluster.go, reconnect and refresh.
 """
 
 import math
@@ -32,6 +34,7 @@ class Rejoins(IdleLoad, Part):
         self._due: dict[Host, float] = {}
         """The time of each node's next rejoin."""
         self._joining: set[str] = set()
+        self._joins_all = bool(spec.rejoin) or spec.definition.rejoins == "all"
         self._world.boot_observers.append(self._on_boot)
         self._world.exit_observers.append(self._joining.discard)
 
@@ -58,6 +61,8 @@ class Rejoins(IdleLoad, Part):
         if world.now > due or host.is_paused or name in self._joining:
             return
         seeds = self._seeds(name)
+        if not (seeds := seeds if self._joins_all else self._missing(host, seeds)):
+            return
         self._rng.shuffle(seeds)
         self._joining.add(name)
         targets = self._cluster.join_targets(seeds)
@@ -91,15 +96,20 @@ class Rejoins(IdleLoad, Part):
             yield Unrest("a rejoin", MEAN_WAITS * period, len(hosts), Sign.MISJUDGED, due)
 
     def _lacks_seed(self, host: Host, calm: Calm) -> bool:
-        table, hosts = serf_node(host.core).swim.table, self._world.hosts
+        hosts = self._world.hosts
         side = next((side for side in calm.sides or () if host.name in side), hosts)
         seeds = (seed for seed in self._seeds(host.name) if seed in side)
-        names = (self._cluster.specs[one].member_name for one in seeds if not hosts[one].is_paused)
-        return not all((entry := table.get(name)) and entry.is_live for name in names)
+        return bool(self._missing(host, [seed for seed in seeds if not hosts[seed].is_paused]))
+
+    def _missing(self, host: Host, seeds: list[str]) -> list[str]:
+        """Return the seeds that a node does not list as live."""
+        table, specs = serf_node(host.core).swim.table, self._cluster.specs
+        entries = {seed: table.get(specs[seed].member_name) for seed in seeds}
+        return [seed for seed, entry in entries.items() if not (entry and entry.is_live)]
 
     def freeze(self, nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
         """Yield the requests of each node's rejoins, and its answers to those of all nodes."""
-        rejoining = [host for host in nodes if host in self._due]
+        rejoining = [host for host in nodes if host in self._due and self._joins_all]
         for host, node in nodes.items() if rejoining else ():
             seeds, size = self._seeds(host.name), state_bytes(node)
             clock = host if host in self._due else rejoining[0]

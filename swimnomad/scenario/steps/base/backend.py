@@ -38,6 +38,10 @@ class Usage(Value, frozen=True):
     """The TCP connections among `messages`; None if unknown."""
     cross_zone_bytes: int | None = None
     """The part of `bytes` that went to other zones; None if unknown, or if there is one zone."""
+    stream_bytes: int | None = None
+    """The part of `bytes` that was not in packets; None if unknown."""
+    update_bytes: int | None = None
+    """The part of `bytes` that was gossiped updates; None if that was not counted."""
 
 
 class Alarm(Protocol):
@@ -250,6 +254,15 @@ class CpuLimits(Protocol):
 
     async def limit_cpu(self, name: str, share: float) -> None:
         """Limit a running node's process to this fraction of one CPU."""
+        ...
+
+
+@runtime_checkable
+class GracePeriods(Protocol):
+    """A backend that can kill a node whose graceful leave takes too long, as orchestrators do."""
+
+    def limit_leave(self, name: str, seconds: float) -> None:
+        """Set the time that the next leave of a node may take."""
         ...
 
 

@@ -83,6 +83,11 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
 
+    @classmethod
+    def guards_rollout(cls, cluster: ScenarioCluster) -> bool:
+        """Return whether `--like` adds this check to a rollout, in place of those of Raft."""
+        return False
+
     @property
     def code(self) -> Reference | None:
         """The user's function that implements the check; None for a built-in one."""

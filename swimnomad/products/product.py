@@ -356,6 +356,11 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         earlier = self.differences(version)
         return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
 
+    @property
+    def has_versions(self) -> bool:
+        """Whether its versions are distinguished, in the simulation or in its `backing`."""
+        return bool(self.earlier or (self.backing and self.backing.program == self.title))
+
     def event_limit(self, version: str = "") -> int:
         """Return `event_bytes_max` for a version."""
         return self.event_bytes_max * all(one.limits_events for one in self.differences(version))

@@ -54,6 +54,7 @@ _LAUNCHER = replace(
     leave_setting="",
     syncs_per_write=1,
     version_path="",
+    version_argument="",
 )
 
 SWIMNOMAD = Product(

@@ -125,10 +125,8 @@ def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Res
     if found := scenario.attached:
         return with_notes(result, f"This ran on {found.title}.", *found.notes)
     if not names_programs(scenario):
-        notes = list(own_agent_notes(scenario, options.on))
-        if backing := backing_note(scenario.cluster, options.on):
-            result, notes = replace(result, backing=backing), [*notes, backing]
-        return with_notes(result, *notes)
+        result = replace(result, backing=backing_note(scenario.cluster, options.on) or None)
+        return with_notes(result, *own_agent_notes(scenario, options.on))
     if changes := launch_changes(scenario):
         result = replace(result, settings={**(result.settings or {}), **changes})
     return with_notes(result, *program_notes(scenario))

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.features.ring.quorums import Zone, failing_with_zones, failing_without_zones
 from tests.features.test_ring import QUICK, loki
-from tests.features.test_updates import outcomes, run
+from tests.features.test_updates import BOTH, outcomes, run
 
 ROLLOUT = "rollout: {how: leave, downtime: 2s, pause: 10s}"
 
@@ -131,3 +131,10 @@ def test_restarted_nodes_serve_reads_while_writes_still_lack_their_quorum():
     result = run(cluster, *steps, more="duration: 30s")
     assert result.ring_write_outage_s == pytest.approx(30, abs=1)
     assert result.ring_read_outage_s < 5
+
+
+@BOTH
+@pytest.mark.parametrize(("version", "writes"), [("", 0), (", version: '2.10'", 1 / 3)])
+def test_only_tempo_2_writes_to_ingesters(version, writes, on):
+    result = run(f"product: tempo, nodes: 3{version}", "kill: {target: node-1, for: 5s}", on=on)
+    assert result.ring_failed_writes == pytest.approx(writes)

@@ -208,8 +208,8 @@ def test_alertmanager_sends_oversized_updates_to_each_peer_and_drops_the_excess(
 @pytest.mark.parametrize(("size", "is_sent"), [(400, True), (405, False)])
 def test_consul_wraps_a_user_event_as_the_real_agent_does(size, is_sent, on):
     step = f"event: {{name: deploy, payload: {'x' * size}}}"
-    result = run("product: consul, nodes: 3", step, expect=["event-delivered: deploy"], on=on)
-    assert result.passed == is_sent
+    cluster = "product: consul, version: 1.7.3, nodes: 3"
+    assert run(cluster, step, expect=["event-delivered: deploy"], on=on).passed == is_sent
 
 
 def test_consul_does_not_merge_equal_events():
@@ -247,7 +247,8 @@ def test_tags_add_to_each_push_pull(on):
     [
         ("product: alertmanager", "event: a", "`broadcast` sends the application's own updates"),
         ("product: memberlist", "broadcast: {size: 2kB}", "does not fit in a packet"),
-        ("product: consul", "broadcast: {size: 450B}", "Consul limits the payload to 40.B"),
+        ("product: consul", "broadcast: {size: 450B}", "Consul limits the payload to 300B"),
+        ("product: consul, version: 1.21.0", "broadcast: {size: 450B}", "the payload to 40.B"),
         ("product: consul", "broadcast: {keys: 2}", "none replaces another"),
         ("product: memberlist", "broadcast: {rate: 2}", "exactly one of `for` and `count`"),
         ("product: memberlist", "broadcast: {for: 2s}", "requires `rate`"),

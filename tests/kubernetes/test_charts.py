@@ -9,6 +9,7 @@ from swimnomad.clusters.kubernetes.objects import Pod
 from swimnomad.clusters.kubernetes.programs import find_program
 from swimnomad.errors import ClusterRefusal
 from swimnomad.scenario.steps.rollout import RolloutStep
+from tests.clusters.fake_apis import page
 from tests.kubernetes.charts import (
     alertmanager,
     consul,
@@ -19,6 +20,7 @@ from tests.kubernetes.charts import (
     tempo,
     zoned_mimir,
 )
+from tests.kubernetes.fake_cluster import TEMPO_CONFIG
 
 pytestmark = pytest.mark.live
 consul_with_clients = partial(consul, has_clients=True)
@@ -97,7 +99,7 @@ def test_zones_without_an_operator_restart_together(likeness_of, selected, zones
 def test_operator_rolls_the_zones_of_mimir_in_turn_and_safely(kubectl, swimnomad):
     kubectl.serve(zoned_mimir())
     outcome = swimnomad("run", "rollout", "--like", "k8s:prod", "--seeds", "1..2", "--jobs", "1")
-    text = " ".join(outcome.out.split())
+    text = " ".join((outcome.err + outcome.out).split())
     assert outcome.status == 0, text
     assert "with 6 ingesters in 3 zones" in text
     assert "have the settings of ingester-zone-a-0" in text
@@ -107,7 +109,7 @@ def test_operator_rolls_the_zones_of_mimir_in_turn_and_safely(kubectl, swimnomad
 def test_rollout_of_two_ingesters_among_other_members_fails(kubectl, swimnomad):
     kubectl.serve(loki())
     outcome = swimnomad("run", "rollout", "--like", "k8s:prod", "--seeds", "1..2", "--jobs", "1")
-    text = " ".join(outcome.out.split())
+    text = " ".join((outcome.err + outcome.out).split())
     assert outcome.status == 1
     assert "with 2 ingesters" in text
     assert "The rollout was unsafe in both runs" in text
@@ -210,7 +212,8 @@ def test_alertmanager_without_a_peer_name_gets_a_new_one(likeness_of):
 
 def test_dskit_without_random_names_keeps_its_name(likeness_of):
     namespace = tempo()
-    namespace.config_maps["config"]["main.yaml"] += "  randomize_node_name: false\n"
+    for replies in namespace.replies.values():
+        replies["/status/config"] = page(f"{TEMPO_CONFIG}  randomize_node_name: false\n")
     likeness = likeness_of(namespace)
     assert likeness.rollout.name == "same"
     assert likeness.cluster.overrides["randomize_node_name"] is False

@@ -207,7 +207,7 @@ def test_joining_servers_is_called_safe_only_if_all_were_read(kubectl, diagnosis
 )
 def test_only_services_of_this_namespace_are_checked(diagnosis_of, address, expected):
     namespace = tempo()
-    namespace.workloads["ingester"].spec["replicas"] = 0
+    namespace.workloads["ingester"].spec["replicas"] = 1
     namespace.config_maps["config"]["main.yaml"] = f"memberlist:\n  join_members: ['{address}']"
     assert causes(diagnosis_of(namespace)) == expected
 

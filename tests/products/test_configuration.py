@@ -174,7 +174,9 @@ def test_product_is_detected_and_unrelated_keys_are_ignored(read, name, text, pr
     for data in (text, text.replace("\n", "\r\n").encode("utf-16"), text.encode("utf-8-sig")):
         found = read(name, data)
         assert (found.product.name, found.settings) == (product, settings)
-        assert all(note.startswith("Assumed ") for note in found.notes)
+        unknown = tuple(f"{key} is not simulated." for key in found.unsimulated)
+        assert all(note.startswith("Assumed ") or note.endswith(unknown) for note in found.notes)
+        assert all("memberlist" in key for key in found.unsimulated)
 
 
 def test_ambiguous_file_reports_the_assumed_product(read):
@@ -320,12 +322,12 @@ def test_server_config_can_be_used_without_raft(tmp_path, on):
         (
             "consul",
             'leave_on_terminate = true\nautopilot { last_contact_threshold = "1s" }',
-            ":1: leave_on_terminate and autopilot.last_contact_threshold are not simulated.",
+            ":2: autopilot.last_contact_threshold is not simulated.",
         ),
         ("nomad", "server { raft_trailing_logs = 1 }", "raft_trailing_logs is not simulated."),
         ("serf", '{"enable_compression": false}', "enable_compression is not simulated."),
         ("mimir", "mimir -memberlist.zone-aware-routing.enabled", "enabled is not simulated."),
-        ("alertmanager", "am --cluster.tls-config=a.yml", "tls_config is not simulated."),
+        ("alertmanager", "am --cluster.tls-config=a.yml", "tls-config is not simulated."),
         ("swimnomad", "gossip { scale = 2 }", "gossip.scale is not simulated."),
         ("consul", "raft_multiplier = 1", "ignored raft_multiplier, which is misplaced"),
         ("nomad", "performance { raft_multiplier = 1 }", "is a setting of Consul"),
@@ -353,7 +355,7 @@ def test_later_files_in_a_directory_take_precedence(tmp_path):
             ":2: assumed that $N is unset",
         ),
         ("memberlist: {gossip_nodes: ${N:5}}", {"gossip_nodes": 5}, "gossip_nodes is 5"),
-        ("memberlist:\n  tls_enabled: true", {}, ":2: tls_enabled is not simulated"),
+        ("memberlist:\n  tls_enabled: true", {}, ":2: memberlist.tls_enabled is not simulated"),
         ("config: |\n  {{- if .x }}\n  memberlist:\n    a: b\n", {}, ":1: skipped a template"),
     ],
 )

@@ -88,7 +88,8 @@ def test_operator_learns_the_safety_and_the_cost_from_the_values(tmp_path):
     result = run_file(path, seed=1)
     assert result.passed
     assert result.ring_write_outage_s > 0  # On the side of the zone that was cut off.
-    assert re.search(r"ring heartbeats \(.*the ingesters \d.*% push/pulls", result.summary)
+    text = " ".join(result.summary)
+    assert re.search(r"ring heartbeats \(.*the ingesters \d.*% push/pulls", text)
 
 
 @pytest.mark.slow

@@ -149,7 +149,7 @@ def test_only_a_recent_consul_leader_hands_over_when_it_leaves(version, is_insta
     ("cluster", "step", "on", "problem"),
     [
         ("product: consul, version: latest", "heal", "sim", "expected a version such as 1.7.3"),
-        ("product: loki, version: 3.1", "heal", "sim", "only the versions of Consul and Nomad"),
+        ("product: loki, version: 3.1", "heal", "sim", "no particular version"),
         ("raft: true", "disk: {target: leader, frozen: true, slow: 1s}", "sim", "combined"),
         ("raft: true", "disk: {target: leader, crash: lose}", "hosts", "not supported on hosts"),
         ("raft: true, product: consul", "disk: {target: leader, full: true}", "hosts", "--program"),

@@ -38,7 +38,7 @@ def test_idle_week_is_skipped_in_one_jump():
     assert result.cluster_seconds == 168 * HOUR
     assert (result.skipped.jumps, result.skipped.reason) == (1, None)
     assert result.skipped.seconds > 168 * HOUR - 60
-    assert "traffic in the skipped time is computed" in result.summary[-1]
+    assert "traffic in the skipped time is computed" in " ".join(result.notes)
 
 
 @pytest.mark.parametrize(("step", "hours"), [("kill", 72), ("leave", 24)])
@@ -90,7 +90,7 @@ def test_unreliable_network_disables_idle_skipping(network, reason):
     text = f"{CONSUL}network: {network}\nduration: 30s"
     result = run(text)
     assert (result.skipped.seconds, result.skipped.reason) == (0, reason)
-    assert result.summary[-1] == f"No idle time was skipped, because {reason}."
+    assert f"No idle time was skipped, because {reason}." in result.notes
 
 
 @pytest.mark.parametrize("cluster", ["product: consul", "product: consul, servers: 3"])
@@ -98,7 +98,7 @@ def test_week_with_slight_loss_is_skipped(cluster):
     result = run(f"cluster: {{{cluster}}}\nnetwork: {{loss: 0.1%}}\nduration: 7d")
     assert result.skipped.seconds > 167 * HOUR
     assert 0 < result.skipped.expected_missed < idle.MISSED_MAX
-    assert f"at most {result.skipped.expected_missed:.2g}." in result.summary[-1]
+    assert f"at most {result.skipped.expected_missed:.2g}." in " ".join(result.notes)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_loss_that_matters_disables_idle_skipping(text):
     result = run(text + "\nduration: 2m")
     assert (result.skipped.seconds, result.skipped.reason) == (0, idle.LOSSY)
     assert result.skipped.expected_in_run >= idle.MISSED_MAX
-    assert "expected in this run; the limit is 0.01" in result.summary[-1]
+    assert "expected in this run; the limit is 0.01" in " ".join(result.notes)
 
 
 def test_run_of_unknown_length_stops_skipping_at_the_limit():

@@ -61,6 +61,15 @@ class RingKeys(ClusterKeys, frozen=True):
                 text = f"the {on} does not simulate `other-rings`; use `--on sim`"
                 yield Gap("traffic", text, only_adds_load=True)
 
+    def notes(self, cluster: ScenarioCluster) -> Iterator[str]:
+        if has_ring(cluster) and cluster.agent_values["ingest_storage"]:
+            yield (
+                "Writes go to Kafka, which was assumed to work. A read needs one owner of each "
+                "partition, and `replication_factor` has no effect."
+            )
+        if has_ring(cluster) and not self.other_rings:
+            yield "Only the ingesters' ring was simulated; those of other components add traffic."
+
     def background_rate(self, cluster: ScenarioCluster) -> float:
         return 1 / cluster.agent_values["heartbeat_period"] if has_ring(cluster) else 0.0
 

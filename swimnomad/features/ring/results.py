@@ -106,13 +106,6 @@ class RingReporter(Reporter):
             return
         if hedging and any(_hides_node(fault) for fault in run.facts.faults.all):
             yield f"Reads with a quorum can still stall for 10 s or more, because a query {stall}"
-        if settings.ingest_storage:
-            yield (
-                "Writes go to Kafka, which was assumed to work. A read needs one owner of each "
-                "partition, and `replication_factor` has no effect."
-            )
-        if not cluster.of(RingKeys).other_rings:
-            yield "Only the ingesters' ring was simulated; those of other components add traffic."
         stale = [one.node for one in ring.unhealthy if one.end is None]
         if stale and settings.readiness_check_ring_health and run.is_over:
             can_forget = "autoforget_unhealthy" in cluster.definition.changeable

@@ -6,7 +6,8 @@ from swimnomad.products.product import is_before
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import ClusterKeys, ScenarioCluster
+from swimnomad.scenario.spec.features import declared
 from swimnomad.scenario.steps.base.scenario import Scenario
 
 
@@ -39,8 +40,9 @@ def backing_note(cluster: ScenarioCluster, on: str) -> str:
 def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     """Yield what is assumed when swimnomad's own code runs in place of a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition
-    if product.note:
-        yield product.note
+    yield from filter(None, (backing_note(cluster, on), product.note))
+    for kind in declared(ClusterKeys, "keys", cluster.features):
+        yield from cluster.of(kind).notes(cluster)
     if is_before(cluster.version, product.oldest_version):
         yield (
             f"{product.title} {cluster.version} is older than {product.oldest_version}, the oldest "

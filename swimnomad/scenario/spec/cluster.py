@@ -112,6 +112,10 @@ class ClusterKeys(Value, frozen=True, rename="kebab"):
         """Yield what the feature cannot simulate of a cluster on a backend."""
         yield from ()
 
+    def notes(self, cluster: ScenarioCluster) -> Iterator[str]:
+        """Yield what every simulation of a cluster assumes about the feature."""
+        yield from ()
+
     def background_rate(self, cluster: ScenarioCluster) -> float:
         """Return the updates per second that the feature makes each node send."""
         return 0.0

@@ -143,7 +143,7 @@ def _version(cluster: ScenarioCluster) -> Problems:
         yield Problem(
             "cluster.version", f"expected a version such as 1.7.3, got {cluster.version!r}"
         )
-    elif cluster.version and not (product and (product.earlier or product.backing)):
+    elif cluster.version and not (product and product.has_versions):
         yield Problem("cluster.version", "no particular version of this product is simulated")
 
 

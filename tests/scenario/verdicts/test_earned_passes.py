@@ -175,7 +175,7 @@ def test_queues_are_unknown_after_a_second_leave_on_a_version_with_that_bug(
         expect=["queues: {intents: 100}"],
     )
     assert result.outcome == outcome
-    assert ("node-6 left twice" in result.checks[0].measured) == result.unknown
+    assert ("the second leave of a member" in result.checks[0].measured) == result.unknown
 
 
 def test_load_is_unknown_if_the_products_own_gossip_is_not_simulated():

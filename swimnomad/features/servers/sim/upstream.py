@@ -110,8 +110,9 @@ class UpstreamServer(SimServer):
             self._step_down_if_full()
 
     def send(self, effect: Send, recipient: Recipient) -> None:
-        request, known = effect.request, self.node.configuration
-        is_removed = isinstance(request, AppendEntries) and not known.by_address(effect.to)
+        # Consul sends to the address that gossip has for an ID, which Raft may not have yet.
+        is_known = recipient.node_id or self.node.configuration.by_address(effect.to)
+        is_removed = isinstance(effect.request, AppendEntries) and not is_known
         if is_removed and self.node.stats(self.loop.now).is_configuration_committed:
             self.core.give(RequestFailed(effect.number, Failure.LOST, "it has been removed"))
         else:

@@ -48,6 +48,7 @@ WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verif
 CLUSTER_KEYS = (
     *("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start", "compat"),
     *("tags", "metadata", "name-length", "state", "rejoin", "seeds", "groups", "servers"),
+    "version",  # It selects defaults, limits and known bugs; the other differences are in Raft.
     *("unsimulated", "join-self"),  # They make checks unknown.
     "policy",  # It has its own error.
 )
@@ -70,8 +71,6 @@ def model_problems(scenario: Scenario, available: float | None = None) -> Proble
     cluster = scenario.cluster
     is_encrypted = bool(cluster.overrides.get("encrypt"))
     plain = ScenarioCluster(product=cluster.product, encrypt=is_encrypted, servers=cluster.servers)
-    if cluster.definition.dskit:  # Its versions differ only in their defaults.
-        plain = msgspec.structs.replace(plain, version=cluster.version)
     yield from _other_keys(cluster, plain, "cluster", CLUSTER_KEYS)
     for keys in cluster.feature_keys:
         if not classes_in(feature_of(type(keys)), "on_model"):

@@ -2,7 +2,6 @@
 #
 # The Helm values give the product, the 204 members, their zones and their rings. The check asks the
 # nodes in the two zones that remain, since the third one cannot reach a quorum while it is cut off.
-# The chart sets no `rejoin_interval`, so that zone also stays apart after the partition has ended.
 description: Mimir's ingesters restart zone by zone, and then a zone is cut off.
 cluster: {config: values/mimir.yaml, replay-time: 30s, start: converged}
 steps:

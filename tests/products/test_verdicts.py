@@ -90,6 +90,7 @@ def test_operator_learns_the_safety_and_the_cost_from_the_values(tmp_path):
     assert result.ring_write_outage_s > 0  # On the side of the zone that was cut off.
     text = " ".join(result.summary)
     assert re.search(r"ring heartbeats \(.*the ingesters \d.*% push/pulls", text)
+    assert "in 30 days for all 19 together" in text
 
 
 @pytest.mark.slow

@@ -30,10 +30,12 @@ def rates(run: ObservedRun) -> Clauses:
         connections = _rounded(load.connections or 0.0)
         yield Topic.COSTS, f"each node opened {connections} TCP connections per second"
     if load.cross_zone_bytes:
-        total = load.cross_zone_bytes * load.nodes * MONTH
+        # The mean leaves out the nodes that have restarted, but they send as much.
+        nodes = max(load.nodes, len(run.facts.nodes.with_life("running")))
+        total = load.cross_zone_bytes * nodes * MONTH
         monthly = f"{_rounded(total / 1e12)} TB" if total >= 1e12 else f"{_rounded(total / 1e9)} GB"
         sent = f"each node sent {_rounded(load.cross_zone_bytes)} bytes per second to other zones"
-        yield Topic.COSTS, f"{sent}, or {monthly} in 30 days for all {load.nodes:,} together"
+        yield Topic.COSTS, f"{sent}, or {monthly} in 30 days for all {nodes:,} together"
     if load.cpu:
         yield (
             Topic.COSTS,

@@ -17,6 +17,8 @@ from typing import Any
 import yaml
 
 FLAGS = Path(__file__).with_name("flags.json")
+KEYS = Path(__file__).with_name("mimir_keys.json")
+"""The defaults under their names in YAML, some of which differ from those of the flags."""
 CHARTS = Path(__file__).with_name("charts.json")
 HELP = {"dskit": ("dskit-node", "-help"), "mimir": ("mimir", "-help-all")}
 RELEASES: Mapping[str, tuple[str, ...]] = {
@@ -48,6 +50,8 @@ _REQUIRED = {
 """Values without which a product's chart refuses to render. They do not concern gossip."""
 _RELATED = {"dskit": r"^(?!config\.).*\.", "mimir": r"memberlist|(?<![a-z])ring\b"}
 """The flags that concern memberlist or a ring. The other flags of `dskit-node` are its own."""
+_RELATED_KEY = r"memberlist|(?<![a-z])ring\b|ingestion_\w*shard_size|probe_interval"
+_CHART_KEY = r"^memberlist\.|ring\.|lifecycler\.|^ingest_storage\.enabled|replication_factor"
 _RING_FLAG = r"-(?:ingester|distributor|memberlist)\."
 _FLAG = re.compile(r"^  -(\S+)(?: (\S+).*)?\n\s+(.*)$", re.MULTILINE)
 _DEFAULT = re.compile(r"""\(default "?([^"]*?)"?\)$""")
@@ -62,6 +66,14 @@ def _flags(product: str) -> dict[str, str]:
         for name, kind, text in _FLAG.findall(done.stdout + done.stderr)
         if re.search(_RELATED[product], name)
     }
+
+
+def _mimir_keys() -> dict[str, object]:
+    """Return the default of each key that concerns memberlist or a ring, or looks as if it did."""
+    done = subprocess.run(["mimir", "-print.config"], capture_output=True, check=True)
+    keys = _settings(yaml.safe_load(done.stdout), "", _RELATED_KEY)
+    # These defaults come from the machine.
+    return {key: value for key, value in keys if not key.endswith(("_id", "interface_names"))}
 
 
 def _release(chart: Path, values: str) -> dict[str, Any]:
@@ -95,15 +107,14 @@ def _release(chart: Path, values: str) -> dict[str, Any]:
         "values": values,
         "replicas": {one["metadata"]["name"]: one["spec"].get("replicas", 1) for one in members},
         "flags": sorted(flag for flag in flags if re.match(_RING_FLAG, flag)),
-        "settings": dict(_settings(config, "")),
+        "settings": dict(_settings(config, "", _CHART_KEY)),
     }
 
 
-def _settings(block: Mapping[str, Any], path: str) -> Iterator[tuple[str, object]]:
-    wanted = r"^memberlist\.|ring\.|lifecycler\.|^ingest_storage\.enabled|replication_factor"
+def _settings(block: Mapping[str, Any], path: str, wanted: str) -> Iterator[tuple[str, object]]:
     for key, value in block.items():
         if isinstance(value, dict):
-            yield from _settings(value, f"{path}{key}.")
+            yield from _settings(value, f"{path}{key}.", wanted)
         elif re.search(wanted, path + key):
             yield path + key, value
 
@@ -118,6 +129,7 @@ def main() -> None:
     options = parser.parse_args()
     if options.what == "flags":
         FLAGS.write_text(json.dumps({name: _flags(name) for name in HELP}, indent=1) + "\n")
+        KEYS.write_text(json.dumps(_mimir_keys(), indent=1) + "\n")
         return
     releases = [
         _release(options.directory / chart, values)

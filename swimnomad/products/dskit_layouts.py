@@ -60,7 +60,9 @@ _HARMLESS = (
     r"\bmemberlist\.watch_prefix_buffer_size$",
     # The details of something that another key turns on.
     r"\bmemberlist\.tls_(?!enabled)|\bpropagation_delay_tracker\.(?!enabled)",
-    r"\bzone_aware_routing\.role$|\babort_if_fast_join_fails_min_nodes$",
+    r"\bzone_aware_routing\.role$|\babort_if_(?:cluster_)?fast_join_fails_min_nodes$",
+    # Kafka is assumed to work.
+    r"\bwarpstream_\w+$",
     r"(?:^|\b(?:kvstore|\w*ring)\.)(?:consul|etcd|multi|mock)\.|\bkafka_ingestion\.(?!enabled)",
     # The placement of tokens changes which writes fail, and not whether some do.
     r"\b(?:token_generation_strategy|spread_minimizing_zones)$",
@@ -81,7 +83,8 @@ _HARMLESS = (
 )
 _OFF = (
     *("tls_enabled", "zone_aware_routing.enabled", "propagation_delay_tracker.enabled"),
-    *("abort_if_fast_join_fails", "abort_if_join_fails", "abort_if_cluster_join_fails"),
+    *("abort_if_fast_join_fails", "abort_if_cluster_fast_join_fails"),
+    *("abort_if_join_fails", "abort_if_cluster_join_fails"),
     *("spread_minimizing_join_ring_in_order", "kafka_ingestion.enabled", "migration.enabled"),
     *("compartments.enabled", "overrides_exporter.ring.enabled"),
 )
@@ -104,6 +107,7 @@ _ASSUMED = {
     "ingestion_partition_tenant_shard_size": "0",
     "ingestion_partitions_tenant_shard_size": "0",
     "ingestion_partition_tenant_write_shard_size": "0",
+    "ingestion_partitions_tenant_write_shard_size": "0",
     "connect_timeout": "5s",
     "connect_backoff_base_delay": "1s",
     "connect_backoff_max_delay": "5s",

@@ -91,3 +91,15 @@ def test_values_give_the_settings_and_the_pods_of_the_rendered_chart(release, tm
     if values.version:  # Tempo 2's query frontend is in the Service, and runs no memberlist.
         expected.remove("query-frontend")
     assert {pod.removesuffix("-0") for one in values.workloads for pod in one.pods} == expected
+
+
+def test_real_defaults_of_all_keys_are_ours(tmp_path):
+    keys = json.loads(upstream.KEYS.read_text())
+    stores = {key: "memberlist" for key in keys if key.endswith("kvstore.store")}
+    document = rendered_configuration({"flags": [], "settings": keys | stores})
+    config = read(tmp_path, "mimir", document)
+    assert len(keys) > 300
+    assert all(
+        re.search(r"ring\.(heartbeat_period|num_tokens)$", key) for key in config.unsimulated
+    )
+    assert effective(config) == effective(read(tmp_path, "mimir", {"args": []}))

@@ -26,7 +26,7 @@ from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, dotted_keys, read_document
 from swimnomad.products.configuration.helm_values import HelmValues, chart_of
 from swimnomad.products.configuration.mounts import unread_mounts
-from swimnomad.products.configuration.unknown_keys import unknown_keys
+from swimnomad.products.configuration.unknown_keys import NAME_LENGTH_MAX, is_harmless, unknown_keys
 from swimnomad.products.configuration.values import joins_self, values_at
 from swimnomad.products.gaps import Area
 from swimnomad.products.joining import Fact
@@ -244,11 +244,19 @@ def _unread(documents: Sequence[ConfigDocument]) -> list[str]:
         text = _BLOCK_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), document.text)
         for name in _DISTINCTIVE.finditer(text):
             if _letters(name[0]) not in read and _NUMBER_FOLLOWS.match(text, name.end()):
+                if _ends_harmless_key(text, name.end()):
+                    continue
                 line = text.count("\n", 0, name.start()) + 1
                 reason = "which is misplaced or in an unsupported format"
                 notes.append(f"{document.path}:{line}: ignored {name[0]}, {reason}.")
                 break
     return notes
+
+
+def _ends_harmless_key(text: str, end: int) -> bool:
+    """Return whether the key that ends at a place is a longer one, which some product ignores."""
+    key = re.split(r"[^\w.-]", text[max(end - NAME_LENGTH_MAX, 0) : end])[-1]
+    return any(is_harmless(layout, key) for _, layout in _READABLE)
 
 
 def _letters(name: str) -> str:

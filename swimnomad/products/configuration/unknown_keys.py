@@ -21,9 +21,14 @@ def plain_name(layout: ConfigLayout, name: str) -> str:
 
 def area_of(layout: ConfigLayout, name: str) -> Area | None:
     """Return what a key that is not simulated can change; None if it is unrelated or harmless."""
-    name = plain_name(layout, name)
-    area = next((area for pattern, area in layout.parts.items() if re.search(pattern, name)), None)
-    return None if area and layout.harmless and re.search(layout.harmless, name) else area
+    plain = plain_name(layout, name)
+    area = next((area for pattern, area in layout.parts.items() if re.search(pattern, plain)), None)
+    return None if area and is_harmless(layout, name) else area
+
+
+def is_harmless(layout: ConfigLayout, name: str) -> bool:
+    """Return whether a key is known to change no verdict."""
+    return bool(layout.harmless and re.search(layout.harmless, plain_name(layout, name)))
 
 
 def _has_assumed_value(layout: ConfigLayout, name: str, value: str) -> bool:

@@ -1,4 +1,4 @@
-"""The simulator passes no check that failed in a recorded run of a real program."""
+"""The simulator passes no check that failed in a recorded real run, apart from one rare race."""
 
 import pytest
 
@@ -6,8 +6,12 @@ from reproduce.verdicts.judging import compare
 from reproduce.verdicts.real import RECORDED, RealRun, Verdicts, read_runs, run_real
 from reproduce.verdicts.scenarios import GENERATORS, KINDS, generated
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import NO_JOURNAL
+from swimnomad.scenario.run import run_scenario
 
 RUNS = read_runs(RECORDED)
+RARE_RACE = "nomad-302"
+"""The one run with a false pass, which the manual explains. It has a test of its own."""
 
 
 def staged(run):
@@ -17,10 +21,25 @@ def staged(run):
     return pytest.param(run, id=run.name, marks=marks)
 
 
-@pytest.mark.parametrize("run", list(map(staged, RUNS)))
+@pytest.mark.parametrize("run", [staged(run) for run in RUNS if run.name != RARE_RACE])
 def test_recorded_run_has_no_false_pass(run):
     comparison = compare(run, seeds_min=1)
     assert comparison.false_passes == [], list(comparison.lines())
+
+
+@pytest.mark.long
+def test_race_of_the_false_pass_occurs_in_the_simulator_if_delays_vary():
+    """Of two servers that have left and restart together, one keeps the other as `leaving`."""
+    (run,) = (run for run in RUNS if run.name == RARE_RACE)
+    assert run.measured[-1].endswith("as leaving")
+    scenario = load_text("""
+    cluster: {product: nomad, nodes: 5, start: converged}
+    network: {latency: {uniform: [0.2ms, 20ms]}}
+    steps: [{after: 4s, leave: [node-3, node-4]}, {after: 12s, restart: node-4}, restart: node-3]
+    expect: [{converged: true, within: 10s}]
+    """)
+    checks = (run_scenario(scenario, seed, NO_JOURNAL).checks[0] for seed in range(1, 3001))
+    assert any(check.measured.endswith("as leaving") for check in checks)
 
 
 @pytest.mark.parametrize("product", GENERATORS)

@@ -59,6 +59,7 @@ def test_model_runs_with_a_warning_if_numba_is_missing(tmp_path):
     (tmp_path / "numba.py").write_text("raise ImportError('no wheel')")
     path = os.pathsep.join([str(tmp_path), *filter(None, [os.environ.get("PYTHONPATH")])])
     environment = {**os.environ, "PYTHONPATH": path, "NUMBA_DISABLE_JIT": "0"}
+    environment["NUMBA_CACHE_DIR"] = str(tmp_path)
     done = subprocess.run(RUN, env=environment, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stderr
     assert done.stderr.startswith("warning: the model runs uncompiled, because Numba cannot be")
@@ -94,15 +95,10 @@ def test_numba_configuration_file_can_disable_the_compiler(
 def test_model_runs_uncompiled_because_of_numba_configuration_file(tmp_path, text, warning):
     (tmp_path / ".numba_config.yaml").write_text(text)
     environment = {name: value for name, value in os.environ.items() if name != "NUMBA_DISABLE_JIT"}
+    environment["NUMBA_CACHE_DIR"] = str(tmp_path)
     done = subprocess.run(RUN, cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     assert done.stderr.rpartition("; ")[2].strip() == warning
-
-
-def test_compiler_is_not_used_if_a_program_has_disabled_it(monkeypatch):
-    numba = SimpleNamespace(config=SimpleNamespace(DISABLE_JIT=True))
-    monkeypatch.setitem(sys.modules, "numba", numba)
-    assert compiler._compile.__wrapped__() is None
 
 
 @pytest.mark.long
@@ -114,10 +110,20 @@ def test_first_use_says_that_it_compiles_and_the_second_uses_the_cache(tmp_path)
     )
     assert first.stderr.startswith("compiling the model")
     assert second.stderr == ""
-    assert len(list((tmp_path / "swimnomad" / "model").glob("*.zip"))) == 1
+    assert len(list((tmp_path / "swimnomad" / "model").glob("*.code"))) == 1
 
 
-CODE = b"machine code" * 1000
+@pytest.mark.slow
+def test_run_with_cached_loops_does_not_import_numba():
+    compiler.compiled_loops()
+    command = [RUN[0], "-X", "importtime", *RUN[1:]]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    imported = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    assert "llvmlite.binding" in imported
+    assert not imported & {"numba", "trio"}
+
+
+CODE = b"machine\ncode" * 1000
 
 
 @pytest.fixture
@@ -125,23 +131,21 @@ def compile_once(tmp_path, monkeypatch):
     """Return a function that loads a stand-in for the loops, and says whether it had to compile."""
     compiled = []
 
-    def main_loop(files):
-        path = files / "loops" / "entry.nbc"
-        compiled.append(not path.exists())
-        if compiled[-1]:
-            path.parent.mkdir()
-            path.write_bytes(CODE)
-        assert path.read_bytes() == CODE
-        return print, compiled[-1]
+    def compile_loops():
+        compiled.append(True)
+        return b"main", CODE
 
+    def load():
+        compiled.clear()
+        assert compiler._load.__wrapped__() == (b"main", CODE)
+        return bool(compiled)
+
+    pytest.importorskip("llvmlite")
     monkeypatch.setenv("NUMBA_CACHE_DIR", str(tmp_path))
-    monkeypatch.setitem(
-        sys.modules,
-        "numba",
-        SimpleNamespace(__version__="1", config=SimpleNamespace(DISABLE_JIT=0)),
-    )
-    monkeypatch.setattr(compiler, "_main_loop", main_loop)
-    return lambda: compiler._compile.__wrapped__() and compiled[-1]
+    monkeypatch.setitem(sys.modules, "numba", SimpleNamespace())
+    monkeypatch.setitem(vars(compiler), "entry", SimpleNamespace(compile_loops=compile_loops))
+    monkeypatch.setattr(compiler, "_LinkedLoops", tuple)
+    return load
 
 
 @pytest.mark.parametrize(
@@ -151,7 +155,7 @@ def compile_once(tmp_path, monkeypatch):
 )
 def test_damaged_cache_is_compiled_again(compile_once, tmp_path, damage):
     assert [compile_once(), compile_once()] == [True, False]
-    (archive,) = tmp_path.rglob("*.zip")
+    (archive,) = tmp_path.rglob("*.code")
     archive.write_bytes(damage(archive.read_bytes()))
     assert [compile_once(), compile_once()] == [True, False]
 
@@ -166,11 +170,11 @@ def test_filled_cache_is_used_without_write_access(compile_once, monkeypatch):
     assert not compile_once()
 
 
-@pytest.mark.parametrize("call", ["fcntl.flock", "zipfile.ZipFile.write"])
+@pytest.mark.parametrize("call", ["fcntl.flock", "pathlib.Path.write_bytes"])
 def test_failing_lock_or_full_disk_does_not_stop_a_run(compile_once, tmp_path, monkeypatch, call):
     monkeypatch.setattr(call, fail)
     assert compile_once()
-    assert {path.suffix for path in (tmp_path / "model").iterdir()} <= {".lock", ".zip"}
+    assert {path.suffix for path in (tmp_path / "model").iterdir()} <= {".lock", ".code"}
 
 
 @pytest.mark.slow

@@ -380,7 +380,7 @@ class Network:
         timeout: float = RETRANSMISSION_TIMEOUT,
     ) -> float:
         """Return the delay of one TCP segment in seconds, with retransmissions after `timeout`."""
-        way = self._way(sender, receiver, "tcp")
+        way = self._way(sender, receiver, "tcp") if self._ways else self._default
         if way.is_usual:
             delay = way.start + way.spread * self.rng.random()
         else:

@@ -83,7 +83,8 @@ class _Process:
     """The writers of one process."""
 
     def __init__(self, settings: TcpSettings) -> None:
-        self.settings = settings
+        self.settings, self.dial_timeout = settings, settings.dial_timeout
+        self._writers = max(settings.max_concurrent_writes, 1)
         self.gossip_loop = GossipLoop()
         self._busy_until: list[float] = []
         """A heap with the time at which each busy writer becomes idle."""
@@ -93,7 +94,7 @@ class _Process:
         busy = self._busy_until
         while busy and busy[0] <= time:
             heapq.heappop(busy)
-        if len(busy) >= max(self.settings.max_concurrent_writes, 1):
+        if len(busy) >= self._writers:
             if busy[0] > time + self.settings.acquire_writer_timeout:
                 return None
             time = heapq.heappop(busy)
@@ -101,7 +102,7 @@ class _Process:
         return time
 
 
-class _Packet(Value, frozen=True):
+class _Packet(Value, frozen=True, gc=False):
     sender: Endpoint
     to: Address
     data: bytes
@@ -152,7 +153,7 @@ class TcpPackets:
         """Pass a packet to a writer, and return when the wait for that writer ends."""
         now, log = self._schedule.now, self._network.log
         number = 0 if log is None else log.note(now, sender.address, to, data, None, "datagram")
-        timeout, handshake = process.settings.dial_timeout, self._handshake(sender, to)
+        timeout, handshake = process.dial_timeout, self._handshake(sender, to)
         start = process.acquire(now, min(handshake, timeout))
         if start is None:
             self._network.lose(sender.name, "writer", to, data)
@@ -163,11 +164,14 @@ class TcpPackets:
     def _handshake(self, sender: Endpoint, to: Address) -> float:
         """Return the seconds until a dial is accepted or refused; infinity on a blocked link."""
         network, target = self._network, self._network.endpoint_at(to)
-        there, back = (sender, target, to), (target or sender, sender, sender.address)
-        if network.blocks_stream(*there) or (target and network.blocks_stream(*back)):
+        replier, own = target or sender, sender.address
+        if (sender.faults.has_effect or replier.faults.has_effect) and (
+            network.blocks_stream(sender, target, to)
+            or (target and network.blocks_stream(target, sender, own))
+        ):
             return math.inf
-        syn = network.stream_delay(*there, timeout=SYN_TIMEOUT)
-        return syn + network.stream_delay(*back, timeout=SYN_TIMEOUT)
+        syn = network.stream_delay(sender, target, to, b"", SYN_TIMEOUT)
+        return syn + network.stream_delay(replier, sender, own, b"", SYN_TIMEOUT)
 
     def _dial(
         self, packet: _Packet, time: float, handshake: float, deadline: float, attempt: int = 0

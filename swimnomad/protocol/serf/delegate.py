@@ -22,8 +22,9 @@ class SerfDelegate:
         "_table",
         "_updates",
         "_write_state",
-        "has_broadcasts",
+        "duplicates",
         "is_silent",
+        "pending",
         "refuse_alive",
         "refuse_merge",
     )
@@ -39,7 +40,8 @@ class SerfDelegate:
         self._table = table
         self._queues = queues
         self._write_state = write_state
-        self.has_broadcasts: Callable[[], bool] = queues.is_waiting
+        self.pending = queues.pending
+        self.duplicates: set[bytes] = set()
         self.refuse_alive = admission.refuse_alive
         self.refuse_merge = admission.refuse_merge
         self._coordinates = coordinates
@@ -49,15 +51,14 @@ class SerfDelegate:
 
     def carry(self, updates: Updates) -> None:
         """Send an application's updates in place of what a silent delegate withholds."""
-        intents, queue = self._queues.intents, updates.queue
         self._updates = updates
-        self.has_broadcasts = lambda: bool(queue.count or intents.count)
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         """Return intents, queries and user events for a packet, in that order of priority."""
-        messages = self._queues.fetch(overhead, limit, len(self._table))
         if not self.is_silent:
-            return messages
+            return self._queues.fetch(overhead, limit, len(self._table))
+        if self._queues.intents.count:
+            self._queues.fetch(overhead, limit, len(self._table))
         return [] if self._updates is None else self._updates.fetch(overhead, limit)
 
     def local_state(self, is_join: bool) -> bytes:

@@ -13,7 +13,7 @@ transitions, `intent_traffic` handles intents, and `departures` and `joins` run 
 import random
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import msgspec
 
@@ -357,14 +357,14 @@ class SerfNode:
         elif type(incoming) in _NETWORK_INPUTS or (
             type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
         ):  # By far the most common inputs.
-            self._feed(cast("SwimInput", incoming), now)
+            self._feed(incoming, now)  # type: ignore[arg-type]  # `cast` would cost a call.
         else:
             self._on_other(incoming, now)
         if self._keys.waiting:
             self._keys.advance(now)
         if context.orders or context.queues.intents.finished:
             self._settle(now)
-        if context.queues.is_waiting() and self.swim.is_resting:
+        if context.queues.pending and self.swim.is_resting:
             self._feed(LetTicksRest(True), now)  # Any input makes it check the queues.
         effects, context.effects = context.effects, []
         return effects

@@ -58,7 +58,7 @@ class PlainNode(SerfNode):
         if config.updates is not None:
             from swimnomad.protocol.serf.updates import Updates
 
-            self.updates = Updates(self._context, swim, config.updates)
+            self.updates = Updates(self._context, swim, config.updates, delegate.duplicates)
             delegate.carry(self.updates)
         return swim
 

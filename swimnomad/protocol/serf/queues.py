@@ -28,14 +28,16 @@ class BroadcastQueues:
     applies in between, so that a flood is always bounded.
     """
 
-    __slots__ = ("_config", "_in_order", "events", "intents", "note_sample", "queries")
+    __slots__ = ("_config", "_in_order", "events", "intents", "note_sample", "pending", "queries")
 
     def __init__(self, config: SerfConfig) -> None:
         self._config = config
         multiplier, items_max = config.swim.retransmit_mult, config.swim.broadcasts_max
-        self.intents = TransmitLimitedQueue(multiplier, items_max)
-        self.queries = TransmitLimitedQueue(multiplier, items_max)
-        self.events = TransmitLimitedQueue(multiplier, items_max)
+        self.pending: set[object] = set()
+        """The queues that are not empty. A queue of the application may be among them."""
+        self.intents = TransmitLimitedQueue(multiplier, items_max, self.pending)
+        self.queries = TransmitLimitedQueue(multiplier, items_max, self.pending)
+        self.events = TransmitLimitedQueue(multiplier, items_max, self.pending)
         self.note_sample: NoteSample | None = None
         """Optional callback that receives the size of each sent message."""
         self._in_order = (

@@ -38,6 +38,7 @@ _HEADER: Final = struct.Struct(">ii")
 _COUNT: Final = struct.Struct(">I")
 _STATE_ENTRY: Final = struct.Struct(">iiH")
 """The key, the version and the size of an update in a state."""
+_DUPLICATES_MAX: Final = 256
 
 
 def entry_version(now: float, *, has_left: bool = False) -> int:
@@ -56,11 +57,17 @@ class Updates:
         on_fetched: Called with the bytes of the updates that are put into a packet.
     """
 
-    def __init__(self, context: SerfContext, swim: SwimNode, rules: UpdateRules) -> None:
+    def __init__(
+        self, context: SerfContext, swim: SwimNode, rules: UpdateRules, duplicates: set[bytes]
+    ) -> None:
         self._context, self._swim, self.rules = context, swim, rules
         config = context.config.swim
         self.held: dict[int, Update] = {}
-        self.queue = TransmitLimitedQueue(rules.multiplier(config), config.broadcasts_max)
+        self.queue = TransmitLimitedQueue(
+            rules.multiplier(config), config.broadcasts_max, context.queues.pending
+        )
+        self._duplicates = duplicates
+        """Recent messages that the member has had. Gossip brings each a dozen times."""
         self.heartbeats: StartHeartbeats | None = None
         self.has_ring = False
         self.on_fetched: Callable[[int], None] | None = None
@@ -100,6 +107,10 @@ class Updates:
             return
         key, version = _HEADER.unpack_from(message)
         if (known := self.held.get(key)) is not None and known.version >= version:
+            if len(self._duplicates) >= _DUPLICATES_MAX:
+                self._duplicates.clear()
+            if not event.by_stream:
+                self._duplicates.add(message)
             return
         if message.count(0, _HEADER.size) < len(message) - _HEADER.size:
             return  # Junk, which an application would fail to decode.

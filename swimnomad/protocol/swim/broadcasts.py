@@ -19,7 +19,6 @@ import math
 from bisect import bisect_left, insort
 from collections.abc import Callable
 from functools import lru_cache
-from itertools import chain
 from typing import Final
 
 
@@ -47,6 +46,8 @@ class TransmitLimitedQueue:
     Args:
         multiplier: `retransmit_mult` of the profile.
         items_max: Capacity. On overflow, the most transmitted messages are dropped first.
+        pending: A set that has this queue while it is not empty. Several queues can share one,
+            which is then quicker to test than each of them.
     """
 
     __slots__ = (
@@ -56,6 +57,7 @@ class TransmitLimitedQueue:
         "_messages",
         "_multiplier",
         "_numbers",
+        "_pending",
         "_shortest",
         "_tiers",
         "_tokens",
@@ -66,8 +68,9 @@ class TransmitLimitedQueue:
         "on_change",
     )
 
-    def __init__(self, multiplier: int, items_max: int) -> None:
+    def __init__(self, multiplier: int, items_max: int, pending: set[object] | None = None) -> None:
         self._multiplier = multiplier
+        self._pending = set() if pending is None else pending
         self.items_max = items_max
         self._tiers: list[list[int]] = [[]]
         """A sorted list of keys for each transmit count."""
@@ -123,6 +126,7 @@ class TransmitLimitedQueue:
         insort(self._tiers[0], key)
         self._bytes += length
         self.count += 1
+        self._pending.add(self)
         if self.count > self.items_max:
             self._dropped += self.count - self.items_max
             self.trim(self.items_max)
@@ -139,7 +143,7 @@ class TransmitLimitedQueue:
         """
         if not self.count or budget - overhead < self._shortest:
             return []
-        limit = max(retransmit_limit(self._multiplier, nodes), 1)
+        limit = retransmit_limit(self._multiplier, nodes) or 1
         if self._bytes + overhead * self.count <= budget:
             return self._fetch_all(limit)
         tiers, messages = self._tiers, self._messages
@@ -181,13 +185,13 @@ class TransmitLimitedQueue:
     def _fetch_all(self, limit: int) -> list[bytes]:
         """Fetch every queued message. This is the fast path for when they all fit."""
         tiers, messages = self._tiers, self._messages
-        taken = [messages[key] for key in chain.from_iterable(tiers)]
+        taken = [messages[key] for tier in tiers for key in tier]
         # Prepending an empty tier increments every transmit count at once.
         tiers.insert(0, [])
-        for tier in tiers[limit:]:
-            if tier:
+        if len(tiers) > limit:
+            for tier in filter(None, tiers[limit:]):
                 self._finish(tier)
-        del tiers[limit:]
+            del tiers[limit:]
         return taken
 
     def trim(self, limit: int) -> None:
@@ -231,5 +235,7 @@ class TransmitLimitedQueue:
             self._bytes -= len(self._messages.pop(key))
         if self._tokens:
             self.finished += [self._tokens.pop(key) for key in keys if key in self._tokens]
-        if not self.count and self.on_change is not None:
-            self.on_change(0)
+        if not self.count:
+            self._pending.discard(self)
+            if self.on_change is not None:
+                self.on_change(0)

@@ -52,6 +52,7 @@ class SwimContext:
         is_stopped: Whether the node has been shut down.
         is_compressing: Whether outgoing messages are currently compressed; see `gossip`.
         compresses_user_data: False if the application's data only stands for data of that size.
+        pending: See `Delegate.pending`.
         has_application: Whether there is a delegate. If not, probes skip calling it.
         can_remind: Whether the next stale claim triggers a reminder. Reset for each packet, so
             that a packet full of stale claims triggers only one.
@@ -73,6 +74,7 @@ class SwimContext:
         "note_sample",
         "now",
         "own",
+        "pending",
         "policy",
         "protocol",
         "queue",
@@ -94,6 +96,7 @@ class SwimContext:
         self.config = config
         self.rng = rng
         self.delegate = delegate
+        self.pending = delegate.pending
         self.has_application = type(delegate) is not NoDelegate
         self.can_remind = False
         self.rules = Rules(

@@ -8,6 +8,7 @@ delay news of a failure.
 Source: memberlist v0.5.1, net.go, sendMsg, rawSendMsgPacket; broadcast.go, getBroadcasts.
 """
 
+from functools import lru_cache
 from typing import Final
 
 from swimnomad.base.names import Address
@@ -25,6 +26,12 @@ from swimnomad.protocol.wire.packets import PacketCodec
 
 USER_PREFIX: Final = bytes((MessageType.USER,))
 _USER_OVERHEAD: Final = PART_OVERHEAD_BYTES + len(USER_PREFIX)
+
+
+@lru_cache(maxsize=4096)
+def _user_message(payload: bytes) -> bytes:
+    """Return the same object for each retransmission, so that it is copied and hashed once."""
+    return USER_PREFIX + payload
 
 
 class Sender:
@@ -67,7 +74,7 @@ class Sender:
     def send_piggybacked(self, to: Address, message: bytes) -> None:
         """Send a message, filling the rest of the packet with piggybacked broadcasts."""
         context = self._context
-        if context.queue.count or (context.has_application and context.delegate.has_broadcasts()):
+        if context.queue.count or context.pending:
             budget = context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
             self.send_parts(to, [message, *self.fetch(budget - len(message))], None)
         else:
@@ -84,18 +91,20 @@ class Sender:
 
     def has_news(self) -> bool:
         """Return whether any broadcast is queued."""
-        return self._context.queue.count > 0 or self._context.delegate.has_broadcasts()
+        return bool(self._context.queue.count or self._context.pending)
 
     def fetch(self, budget: int) -> list[bytes]:
         """Return the broadcasts that fit in `budget` bytes, membership messages first."""
         context = self._context
-        parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
-        if not (context.has_application and context.delegate.has_broadcasts()):
+        parts: list[bytes] = []
+        if context.queue.count:
+            parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
+        if not context.pending:
             return parts
-        left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts)
+        left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts) if parts else budget
         if left > _USER_OVERHEAD:
             payloads = context.delegate.broadcasts(_USER_OVERHEAD, left, context.now)
-            parts += [USER_PREFIX + payload for payload in payloads]
+            parts += map(_user_message, payloads)
         return parts
 
     def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:

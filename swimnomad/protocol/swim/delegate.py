@@ -1,6 +1,6 @@
 """Calls from the gossip layer to the layer above (memberlist's hooks)."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence, Sized
 from typing import Protocol
 
 from swimnomad.protocol.swim.events import NodeView
@@ -13,15 +13,21 @@ class Delegate(Protocol):
     Notifications that need no answer (joins, leaves, user messages) are events instead.
     """
 
+    @property
+    def pending(self) -> Sized:
+        """A collection that is empty unless a message waits to be gossiped. It is read once."""
+        ...
+
+    @property
+    def duplicates(self) -> Container[bytes]:
+        """The payloads of user messages that would have no effect. It is read once."""
+        ...
+
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         """Return application messages that fit in `limit` bytes, at `overhead` extra bytes each.
 
         Called for each packet that still has space after the membership broadcasts.
         """
-        ...
-
-    def has_broadcasts(self) -> bool:
-        """Return whether any application message is waiting to be gossiped."""
         ...
 
     def local_state(self, is_join: bool) -> bytes:
@@ -50,11 +56,11 @@ class Delegate(Protocol):
 class NoDelegate:
     """The default delegate, which sends nothing and accepts every node."""
 
+    pending: Sized = ()
+    duplicates: Container[bytes] = ()
+
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         return []
-
-    def has_broadcasts(self) -> bool:
-        return False
 
     def local_state(self, is_join: bool) -> bytes:
         return b""

@@ -32,7 +32,14 @@ _find_claim: Final = known_claims.get
 class Inbox:
     """The receiver of a node's UDP packets. `handlers` has a function for each class of message."""
 
-    __slots__ = ("_context", "_on_message", "_packets", "_skips_stale_alive", "reorders_messages")
+    __slots__ = (
+        "_context",
+        "_duplicates",
+        "_on_message",
+        "_packets",
+        "_skips_stale_alive",
+        "reorders_messages",
+    )
 
     def __init__(
         self,
@@ -41,6 +48,7 @@ class Inbox:
         handlers: Mapping[type[PacketMessage], Callable[[Any, Address], None]],
     ) -> None:
         self._context, self._packets, self._on_message = context, packets, handlers
+        self._duplicates = context.delegate.duplicates
         self.reorders_messages = True
         """Whether a packet's messages are handled in memberlist's order, not in the sender's."""
         # Otherwise even a duplicate may be reported as dropped, or as a name conflict.
@@ -115,6 +123,8 @@ class Inbox:
         while others:
             message = others.pop()
             if type(message) is UserMessage:
+                if message.payload in self._duplicates:
+                    continue
                 if message.payload:
                     context.effects.append(
                         Emit(UserMessageReceived(message.payload, source, False))

@@ -162,7 +162,7 @@ class SwimNode:
         keyring = Keyring() if keyring is None else keyring
         nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
         self._keyring = keyring
-        self._context = SwimContext(config, rng, delegate or NoDelegate())
+        self._context = SwimContext(config, rng, NoDelegate() if delegate is None else delegate)
         self._context.compresses_user_data = compresses_user_data
         self._packets, stream_codec = codecs(
             config, keyring, nonces, compression=config.compression
@@ -380,9 +380,7 @@ class SwimNode:
         if queue.finished:
             for token in queue.take_finished():
                 self._announcements.on_broadcast_finished(token)
-        if self._gossiper.is_resting and (
-            queue.count or (context.has_application and context.delegate.has_broadcasts())
-        ):
+        if self._gossiper.is_resting and (queue.count or context.pending):
             self._gossiper.wake()
         effects, context.effects = context.effects, []
         return effects

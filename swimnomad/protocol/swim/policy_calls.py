@@ -22,8 +22,8 @@ from swimnomad.protocol.swim.selection import Accept, Purpose, select_random
 from swimnomad.protocol.swim.suspicion import confirmations_needed
 from swimnomad.protocol.wire.messages import MessageType
 
-_KINDS: Mapping[bytes, str] = {
-    bytes([MessageType[kind.upper().replace("-", "_")]]): kind for kind in get_args(MessageKind)
+_KINDS: Mapping[int, MessageKind] = {
+    int(MessageType[kind.upper().replace("-", "_")]): kind for kind in get_args(MessageKind)
 }
 """The kind of a message, by its first byte."""
 _OBSERVERS = frozenset(("on_ack", "on_message"))
@@ -89,8 +89,10 @@ def extra_delay(choice: PolicyChoice, nodes: int, probe_interval: float) -> floa
     return None if delay is None else _seconds(definition, "extra_delay", delay)
 
 
-def _seconds(definition: Definition, method: str, answer: object) -> float:
-    if isinstance(answer, Real) and not isinstance(answer, bool) and 0 <= float(answer) < math.inf:
+def _seconds(definition: Definition, method: str, answer: Any) -> float:  # noqa: ANN401 - whatever the user returns
+    # The abstract class is slow to test.
+    is_number = isinstance(answer, (float, Real)) and not isinstance(answer, bool)
+    if is_number and 0 <= float(answer) < math.inf:
         return float(answer)
     raise _wrong_answer(definition, method, answer, "a non-negative number of seconds")
 
@@ -121,15 +123,18 @@ class PolicyCalls:
     def _choose(self, method: str, accept: Accept, *args: object) -> list[NodeEntry]:
         """Ask for some of the members that `accept` allows."""
         answer = self._ask(method, Candidates(self._context, accept), *args)
+        peers = answer if type(answer) is list else self._listed(method, answer)
+        return list({self._entry_of(peer, method, accept): None for peer in peers})
+
+    def _listed(self, method: str, answer: object) -> list[object]:
         if not isinstance(answer, Iterable):
             raise _wrong_answer(self._definition, method, answer, "a list of candidates")
         if isinstance(answer, set | frozenset):  # Its order depends on the hash seed.
-            answer = sorted(answer, key=repr)
-        peers = guarded(self._definition, list, answer)  # It may be a generator.
-        return list(dict.fromkeys(self._entry_of(peer, method, accept) for peer in peers))
+            return sorted(answer, key=repr)
+        return guarded(self._definition, list, answer)  # It may be a generator.
 
     def _entry_of(self, peer: object, method: str, accept: Accept) -> NodeEntry:
-        entry = self._context.table.get(peer.name) if isinstance(peer, Peer) else None
+        entry = self._context.table.get(peer._entry.name) if isinstance(peer, Peer) else None
         if entry is None or not accept(entry):
             raise _wrong_answer(self._definition, method, peer, "one of its candidates")
         return entry
@@ -177,9 +182,13 @@ class PolicyCalls:
 
     def on_messages(self, messages: Iterable[bytes], source: Address) -> None:
         if self.overrides("on_message") and (entry := self._member_at(source)):
-            sender = Peer(entry)
-            for kind in filter(None, (_KINDS.get(message[:1]) for message in messages)):
-                self._ask("on_message", sender, kind)
+            guarded(self._definition, self._report_each, messages, Peer(entry))
+
+    def _report_each(self, messages: Iterable[bytes], sender: Peer) -> None:
+        on_message, node = self._policy.on_message, self._node
+        for message in messages:
+            if kind := _KINDS.get(message[0]):
+                on_message(node, sender, kind)
 
     def _member_at(self, address: Address) -> NodeEntry | None:
         context, table = self._context, self._context.table

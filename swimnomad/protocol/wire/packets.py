@@ -14,7 +14,6 @@ from typing import Final
 from swimnomad.base.values import Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire import encryption
-from swimnomad.protocol.wire.cache import Cache
 from swimnomad.protocol.wire.compound import split_compound_untrusted
 from swimnomad.protocol.wire.compression import unwrap_untrusted, wrap_if_shorter
 from swimnomad.protocol.wire.crc import add_crc, strip_crc_untrusted
@@ -133,7 +132,7 @@ class PacketCodec:
             if len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
                 _last_packed = message, crc, self._compression, data
                 if parts is not None:
-                    _packets.put(data, Packet(tuple(parts)))
+                    _remember(data, Packet(tuple(parts)))
         primary = self._keyring.primary
         if primary is not None and self._settings.verify_outgoing:
             version = self._settings.encryption_version
@@ -168,7 +167,7 @@ class PacketCodec:
         if packet is None:
             packet = _open(data, self._settings)
             if len(data) + sum(map(len, packet.messages)) <= _REMEMBERED_BYTES_MAX:
-                _packets.put(data, packet)
+                _remember(data, packet)
         return packet
 
     def _decrypt_untrusted(self, data: bytes, label: bytes) -> bytes:
@@ -181,11 +180,18 @@ class PacketCodec:
 
 
 # Gossip sends the same packet to several nodes, which may all be in this process.
-_packets: Final[Cache[Packet]] = Cache(1024)
+_packets: Final[dict[bytes, Packet]] = {}
 """Cache of recently unpacked packets, valid for the default limits."""
+_REMEMBERED_MAX: Final = 1024
 _REMEMBERED_BYTES_MAX: Final = 16_384
 _last_packed: tuple[bytes, bool, bool, bytes] = b"", False, False, b""
 """The latest message, its checksum and compression flags, and its unencrypted packet."""
+
+
+def _remember(data: bytes, packet: Packet) -> None:
+    if len(_packets) >= _REMEMBERED_MAX:
+        _packets.clear()
+    _packets[data] = packet
 
 
 def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:

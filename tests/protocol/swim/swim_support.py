@@ -226,6 +226,7 @@ class Hooks(NoDelegate):
 
     def __init__(self) -> None:
         self.payloads: list[bytes] = []
+        self.pending = self
         self.limits: list[tuple[int, int]] = []
         self.state = b""
         self.ack = b""
@@ -233,8 +234,8 @@ class Hooks(NoDelegate):
         self.merge_refusal = ""
         self.merges: list[tuple[Sequence[NodeView], Sequence[int]]] = []
 
-    def has_broadcasts(self) -> bool:
-        return bool(self.payloads)
+    def __len__(self) -> int:
+        return len(self.payloads)
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         self.limits.append((overhead, limit))

@@ -31,12 +31,14 @@ def time_budget(seconds: float) -> Callable[[], bool]:
     """Return a function to call after each event, which says whether `seconds` have passed."""
     if seconds == math.inf:
         return lambda: False
-    stop, events = trio.current_time() + seconds, 0
+    stop, events, is_over = trio.current_time() + seconds, 0, False
 
     def is_spent() -> bool:
-        nonlocal events
+        nonlocal events, is_over
         events += 1
-        return events % EVENTS_PER_CLOCK_READ == 0 and trio.current_time() >= stop
+        # The answer must not change back: a caller asks again after it has stopped.
+        is_over = is_over or (events % EVENTS_PER_CLOCK_READ == 0 and trio.current_time() >= stop)
+        return is_over
 
     return is_spent
 

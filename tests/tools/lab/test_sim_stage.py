@@ -15,6 +15,7 @@ from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
+from swimnomad.tools.pacing import EVENTS_PER_CLOCK_READ
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine
 from swimnomad.tools.report.recorder import LineMaker
 
@@ -170,3 +171,11 @@ def test_drill_has_the_same_costs_as_in_a_scenario_run() -> None:
     assert stage.advance(result.cluster_seconds)
     assert len(result.fault_costs) == 2
     assert result_so_far(stage.run).fault_costs == result.fault_costs
+
+
+async def test_advance_returns_soon_after_its_budget_is_spent(mock_clock):
+    stage = SimStage(load_text("cluster: {nodes: 30, start: converged}\nduration: 1h"), 1)
+    schedule = stage.sim.world.schedule
+    schedule.at(0.001, mock_clock.jump, 1.0)
+    assert not stage.advance(600.0, cpu_budget=0.5)
+    assert schedule.executed <= 2 * EVENTS_PER_CLOCK_READ

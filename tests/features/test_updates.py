@@ -5,6 +5,7 @@ import math
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.features.updates.part import UpdatesPart
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
@@ -303,3 +304,18 @@ def test_corrupted_update_is_no_delivery(seed):
     text = scenario_text("nodes: 5, product: swarm, start: converged", *steps, seconds=10)
     result = run_scenario(load_text(text), seed, RunOptions(has_journal=False))
     assert 0 <= result.updates_missed <= 4 * result.updates_sent
+
+
+@BOTH
+def test_reports_grow_in_proportion_to_the_number_of_streams(on, monkeypatch):
+    reports, report = [], UpdatesPart.report
+    monkeypatch.setattr(UpdatesPart, "report", lambda *given: reports.append(report(*given)))
+    counts = []
+    for streams in (3, 30):
+        steps = ["after: 2s, broadcast: {rate: 2, size: 100B, for: 1s}"] * streams
+        assert run(
+            "product: memberlist, nodes: 3", *steps, expect=["delivered: 100%"], on=on
+        ).passed
+        counts.append(len(reports))
+        reports.clear()
+    assert counts[1] < 13 * counts[0]

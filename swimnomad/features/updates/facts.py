@@ -92,28 +92,27 @@ class Updates(FeatureTopic):
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
-        self.streams: dict[str, UpdateStream] = {}
-        """The updates of each step, by its place in the file."""
+        self._totals: dict[str, UpdateStream] = {}
+        """The updates of each step and of the steps inside it, by its place in the file."""
+        self._latest: dict[str, UpdatesCounted] = {}
         self.changed_at = -math.inf
         """When an update was last sent or delivered, to within `COUNT_INTERVAL`."""
 
     def of_step(self, place: str = "") -> UpdateStream:
         """Return the updates of a step and of the steps inside it; by default, all updates."""
-        total = UpdateStream()
-        for its_place, stream in self.streams.items():
-            if not place or f"{its_place}.".startswith(f"{place}."):
-                total.sent += stream.sent
-                total.last_sent = max(total.last_sent, stream.last_sent)
-                total.missing += stream.missing
-                total.delays.update(stream.delays)
-                total.abandoned.update(stream.abandoned)
-        return total
+        return self._totals.get(place) or UpdateStream()
 
     @on(UpdatesCounted, UPDATES)
     def _on_counted(self, event: UpdatesCounted) -> None:
-        stream = self.streams.setdefault(event.place, UpdateStream())
-        if event.delays or event.sent > stream.sent:
+        before, self._latest[event.place] = self._latest.get(event.place), event
+        sent, missing = (before.sent, before.missing) if before else (0, 0)
+        if event.delays or event.sent > sent:
             self.changed_at = event.time
-        stream.sent, stream.last_sent, stream.missing = event.sent, event.last_sent, event.missing
-        stream.delays.update(event.delays)
-        stream.abandoned.update(event.abandoned)
+        numbers = event.place.split(".")
+        for depth in range(len(numbers) + 1):
+            total = self._totals.setdefault(".".join(numbers[:depth]), UpdateStream())
+            total.sent += event.sent - sent
+            total.missing += event.missing - missing
+            total.last_sent = max(total.last_sent, event.last_sent)
+            total.delays.update(event.delays)
+            total.abandoned.update(event.abandoned)

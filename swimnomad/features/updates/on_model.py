@@ -44,6 +44,8 @@ class ModelUpdates(FeaturePart[ModelBackend]):
         self._part = UpdatesPart(backend.stream, backend.spec)
         backend.parts.append(self._part)
         self._streams: dict[str, _Stream] = {}
+        self._open: dict[str, _Stream] = {}
+        """The streams whose last report can be outdated."""
         self._is_due = False
 
     def send_update(self, name: str, place: str, size: int, its_key: int | None) -> None:
@@ -62,6 +64,7 @@ class ModelUpdates(FeaturePart[ModelBackend]):
             size = len(self._event(ltime, bytes(size), bytes(16))) + PART_OVERHEAD_BYTES
         application.send(member, stream.number, key, size, stream.savings)
         stream.sent, stream.last_sent = stream.sent + 1, self._cluster.now
+        self._open[place] = stream
         if stream.sent == 1:
             self.take_samples()
         self._report_soon()
@@ -81,10 +84,12 @@ class ModelUpdates(FeaturePart[ModelBackend]):
             self._application.set_state_factor(len(lzw.compress(state)) / len(state))
 
     def take_samples(self) -> None:
-        """Emit the progress of every stream."""
+        """Emit the progress of the streams that can have made any."""
         self._cluster.flush()
-        for place, stream in self._streams.items():
-            counts = stream.sent, stream.last_sent, self._application.missing(stream.number)
+        for place, stream in list(self._open.items()):
+            if not (missing := self._application.missing(stream.number)):
+                del self._open[place]
+            counts = stream.sent, stream.last_sent, missing
             delays = self._application.take_delays(stream.number, "delays")
             abandoned = self._application.take_delays(stream.number, "abandoned")
             self._part.report(UpdatesCounted(self._cluster.now, place, *counts, delays, abandoned))
@@ -95,7 +100,7 @@ class ModelUpdates(FeaturePart[ModelBackend]):
         async def report() -> None:
             self._is_due = False
             self.take_samples()
-            if any(self._application.missing(one.number) for one in self._streams.values()):
+            if self._open:
                 self._report_soon()
 
         if not self._is_due:

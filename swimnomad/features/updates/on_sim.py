@@ -61,6 +61,8 @@ class SimUpdates(FeaturePart[SimBackend]):
         backend.parts.append(self._part)
         self._rng = random.Random(f"{self._world.seed}/updates")
         self._streams: dict[str, _Stream] = {}
+        self._open: dict[str, _Stream] = {}
+        """The streams whose last report can be outdated."""
         self._versions: list[list[_Sent]] = []
         """The updates with each key. The version of one is its index."""
         self._sent: list[_Sent] = []
@@ -82,6 +84,7 @@ class SimUpdates(FeaturePart[SimBackend]):
         """Make a node send an update; see `Broadcasting`."""
         now, key = self._world.now, len(self._versions)
         stream = self._streams.get(place) or self._streams.setdefault(place, _Stream())
+        self._open[place] = stream
         if its_key is not None:
             key = stream.keys.setdefault(its_key, key)
         if key == len(self._versions):
@@ -105,11 +108,13 @@ class SimUpdates(FeaturePart[SimBackend]):
             self.take_samples()
 
     def take_samples(self) -> None:
-        """Emit the progress of every stream."""
-        for place, stream in self._streams.items():
+        """Emit the progress of the streams that can have made any."""
+        for place, stream in list(self._open.items()):
             delays, stream.delays = stream.delays, Counter()
             abandoned, stream.abandoned = stream.abandoned, Counter()
-            counts = stream.sent, stream.last_sent, stream.missing.total()
+            if not (missing := stream.missing.total()):
+                del self._open[place]
+            counts = stream.sent, stream.last_sent, missing
             self._part.report(UpdatesCounted(self._world.now, place, *counts, delays, abandoned))
         self._backend.queues.sample()
 
@@ -129,7 +134,7 @@ class SimUpdates(FeaturePart[SimBackend]):
     def _on_exit(self, name: str) -> None:
         if (held := self._held.pop(name, None)) is None:
             return
-        missing = sum(stream.missing.pop(name, 0) for stream in self._streams.values())
+        missing = sum(stream.missing.pop(name, 0) for stream in self._open.values())
         lacking = (sent for sent in reversed(self._sent) if held.get(sent.key, 0) <= sent.version)
         for sent in islice(lacking, missing):
             sent.stream.abandoned[_delay_bin(self._world.now - sent.time)] += 1

@@ -7,7 +7,7 @@ on that interval, with its times, so they see every state and need no polling.
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import NamedTuple
@@ -55,9 +55,14 @@ class Checker(CheckInputs):
         self._scenario, self._backend, self._stream = scenario, backend, stream
         self._facts, self._timeline = stream.facts, stream.timeline
         self._followers: Followers = {}
-        self._judges = list(map(self._new_judge, scenario.expect))
-        self._unfinished = list(self._judges)
-        """The checks that may still take inputs. A long script has many that do not."""
+        self._judges: dict[Judge, int] = {}
+        """The position of each check."""
+        self._by_step: defaultdict[str, list[Judge]] = defaultdict(list)
+        """The checks by their `of`."""
+        self._undecided: list[Judge] = []
+        """Includes all checks that have no result. A long script has many that do have one."""
+        for expectation in scenario.expect:
+            self._add_judge(self._new_judge(expectation))
         self._watching: list[Judge] = []
         self._trends: defaultdict[Judge, Trend] = defaultdict(Trend)
         self._unexpired: list[_Unexpired] = []
@@ -79,6 +84,15 @@ class Checker(CheckInputs):
             kind = TolerantJudge
         return kind(expectation, self._scenario, self._stream, self._followers)
 
+    def _add_judge(self, judge: Judge) -> None:
+        self._judges[judge] = len(self._judges)
+        self._by_step[judge.expectation.of].append(judge)
+        self._undecided.append(judge)
+
+    def _without_result(self) -> list[Judge]:
+        self._undecided = [judge for judge in self._undecided if judge.result is None]
+        return self._undecided
+
     @property
     def _is_converged(self) -> bool:
         return self._facts.lists.converged_since is not None
@@ -94,18 +108,18 @@ class Checker(CheckInputs):
     def time_to_decide(self) -> float:
         """Return how much longer a run without `duration` must last for its untimed checks."""
         now = self._backend.now
-        return max((judge.time_to_decide(now) for judge in self._unfinished), default=0.0)
+        return max((judge.time_to_decide(now) for judge in self._without_result()), default=0.0)
 
     def note_trends(self) -> None:
         """Let each undecided check note whether it has become worse since the last call."""
-        for judge in self._unfinished:
-            if (check := judge.check) and judge.result is None and not check.IS_SAMPLED:
+        for judge in self._without_result():
+            if (check := judge.check) and not check.IS_SAMPLED:
                 self._trends[judge].add(self._backend.now, check.judge())
 
     @property
     def last(self) -> Judge:
         """The state of the scenario's last check."""
-        return self._judges[-1]
+        return next(reversed(self._judges))
 
     @property
     def awaits_faults(self) -> bool:
@@ -184,11 +198,10 @@ class Checker(CheckInputs):
             if not judge.is_watching:
                 self._update_watching()
 
-    def _update_watching(self) -> None:
-        self._unfinished = [
-            judge for judge in self._unfinished if judge.result is None or judge.is_watching
-        ]
-        self._watching = [judge for judge in self._unfinished if judge.is_watching]
+    def _update_watching(self, started: Iterable[Judge] = ()) -> None:
+        """Drop the checks that have stopped, and add those of `started` that take moments."""
+        watching = (judge for judge in {*self._watching, *started} if judge.is_watching)
+        self._watching = sorted(watching, key=self._judges.__getitem__)
 
     async def _sample(self, judge: Judge) -> None:
         moment = Moment(self._backend.now, self._is_converged)
@@ -215,7 +228,7 @@ class Checker(CheckInputs):
             expectation = judge.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
                 judge.begin(scene)
-        self._update_watching()
+        self._update_watching(self._judges)
 
     async def before_step(self, step: TimedStep, place: str) -> None:
         """Start the checks that are tied to a step, unless they wait for the end of its faults."""
@@ -243,7 +256,7 @@ class Checker(CheckInputs):
             if is_waiting and isinstance(judge, WithinJudge):
                 judge.limit_from = END_OF_FAULTS
                 judge.begin(self.scene(end))
-        self._update_watching()
+        self._update_watching(self._judges)
 
     def note_phase(
         self, phase: Phase, step: TimedStep, place: str, usage: dict[str, Usage] | None = None
@@ -253,9 +266,9 @@ class Checker(CheckInputs):
         self.before_change(now)
         scene = replace(self.scene(now), usage=usage, detected_nodes=nodes, place=place)
         event = StepPhase(phase, step, scene, tuple(self._facts.faults.recent(now)))
-        for judge in self._tied_to(step):
+        for judge in (tied := self._tied_to(step)):
             judge.follow_step(event)
-        self._update_watching()
+        self._update_watching(tied)
         return event
 
     def scene(self, start: float) -> Scene:
@@ -272,14 +285,11 @@ class Checker(CheckInputs):
 
     def _tied_to(self, step: TimedStep) -> list[Judge]:
         """Return the undecided checks that count from a step; the default is the last step."""
-        is_last = any(step is last for last in self._scenario.steps[-1:])
-
-        def is_tied(expectation: Expectation) -> bool:
-            if expectation.of:
-                return expectation.of == step.id
-            return is_last and not _follows_faults(expectation)
-
-        return [one for one in self._unfinished if one.result is None and is_tied(one.expectation)]
+        tied = list(self._by_step.get(step.id, ())) if step.id else []
+        if any(step is last for last in self._scenario.steps[-1:]):
+            tied += (one for one in self._by_step[""] if not _follows_faults(one.expectation))
+            tied.sort(key=self._judges.__getitem__)
+        return [judge for judge in tied if judge.result is None]
 
     def _needs_end_of(self, step: TimedStep) -> bool:
         return any(judge.check is None for judge in self._tied_to(step))
@@ -289,7 +299,7 @@ class Checker(CheckInputs):
             self._unexpired.remove(unexpired)
             self.note_phase("ended", unexpired.step, unexpired.place)
 
-    async def _usage_for(self, checks: list[Judge]) -> dict[str, Usage] | None:
+    async def _usage_for(self, checks: Iterable[Judge]) -> dict[str, Usage] | None:
         """Read the traffic counters if one of these checks needs them to start."""
         waiting = (judge.expectation.args for judge in checks if judge.check is None)
         is_needed = any(isinstance(check, LoadCheck) for check in waiting)
@@ -310,6 +320,16 @@ class Checker(CheckInputs):
     async def preview(self, rest: Rest, remedy: str) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
         return [await self._result_at_the_end(one, rest, remedy) for one in self._judges]
+
+    async def results_if_stopped(self) -> list[CheckResult]:
+        """Return every check's result for a run that stops early. Only a final one is known."""
+        results = []
+        for judge in self._judges:
+            result = await self.result_of(judge)
+            has_failed_for_good = judge.expectation.always and not result.passed
+            is_known = judge.result or judge.check is None or has_failed_for_good
+            results.append(result if is_known else result.as_unknown(f"so far, {result.measured}"))
+        return results
 
     async def _result_at_the_end(self, judge: Judge, rest: Rest, remedy: str) -> CheckResult:
         result, check = await self.result_of(judge), judge.check

@@ -71,9 +71,8 @@ class LateChecker(Checker):
         if expectation.at is not None and judge.check and judge in self._followers:
             self._reusable[key] = judge.check
             self._followers[key] = self._followers.pop(judge)  # Its result must not stop it.
-        self._judges.append(judge)
-        self._unfinished.append(judge)
-        self._update_watching()
+        self._add_judge(judge)
+        self._update_watching([judge])
         self._evaluate(Moment)
 
     def _catch_up(self, judge: Judge) -> None:

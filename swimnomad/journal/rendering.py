@@ -16,6 +16,7 @@ from swimnomad.base.latency import Latency
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.base.user_code import Module
+from swimnomad.journal.hex_text import to_text
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
@@ -38,6 +39,7 @@ UNRECORDED_FIELDS: Final = frozenset(((InputDropped, "category"), (MessageDroppe
 _KEPT_CHARS_MAX: Final = 128
 
 _astuple: Final = msgspec.structs.astuple
+_encode: Final = msgspec.json.Encoder().encode
 _object_templates: Final[dict[type, str]] = {}
 _line_templates: Final[dict[type, str]] = {}
 
@@ -52,12 +54,14 @@ def rest_of_line(value: Any) -> str:  # noqa: ANN401 - dispatched on its class
     kind = type(value)
     # Fast paths for 90% of all lines; the output is identical to the template's.
     if kind is SetTimer:
-        return f'"SetTimer","timer":{_render_timer(value.timer)},"at":{render(value.at)}}}\n'
+        timer, at = _render_timer(value.timer), render_number(value.at)
+        return f'"SetTimer","timer":{timer},"at":{at}}}\n'
     if kind is SendDatagram:
-        return f'"SendDatagram","to":{_render_address(value.to)},"data":"{value.data.hex()}"}}\n'
+        to = _render_address(value.to)
+        return f'"SendDatagram","to":{to},"data":"{to_text(value.data)}"}}\n'
     if kind is DatagramReceived:
         source = _render_address(value.source)
-        return f'"DatagramReceived","data":"{value.data.hex()}","source":{source}}}\n'
+        return f'"DatagramReceived","data":"{to_text(value.data)}","source":{source}}}\n'
     if kind is CancelTimer:
         return f'"CancelTimer","timer":{_render_timer(value.timer)}}}\n'
     if kind is TimerFired:
@@ -106,15 +110,17 @@ def _render_struct(value: object) -> str:
 
 def _render_sparse(value: msgspec.Struct) -> str:
     """Render a struct, omitting unset fields so that adding one does not change journals."""
-    fields = "".join(
-        f',"{field}":{render(found)}'
-        for field in value.__struct_fields__
-        if (found := getattr(value, field)) is not msgspec.UNSET
-    )
+    fields = ""
+    for field, found in zip(value.__struct_fields__, _astuple(value), strict=True):
+        if found is not msgspec.UNSET:
+            fields += f',"{field}":{render(found)}'
     return f'{{"type":"{type(value).__name__}"{fields}}}'
 
 
-def _render_float(value: float) -> str:
+def render_number(value: float) -> str:
+    """Render a number as `repr` does."""
+    if 1e-4 <= value < 1e16:  # Here msgspec gives the same digits, four times as fast.
+        return _encode(value).decode()
     # JSON has no infinity; a deadline that never comes is written as text.
     return repr(value) if value - value == 0 else f'"{value!r}"'
 
@@ -155,9 +161,9 @@ _render_address: Final = lru_cache(maxsize=MEMBERS_CACHED)(lambda address: f'"{a
 _render_timer: Final = lru_cache(maxsize=1024)(render)
 _RENDERERS: Final[dict[type, Callable[[Any], str]]] = {
     int: repr,
-    float: _render_float,
+    float: render_number,
     str: _render_text,
-    bytes: lambda value: f'"{value.hex()}"',
+    bytes: lambda value: f'"{to_text(value)}"',
     bool: lambda value: "true" if value else "false",
     type(None): lambda _: "null",
     Address: _render_address,

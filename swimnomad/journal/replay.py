@@ -20,12 +20,14 @@ from swimnomad.base.values import Value
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
+from swimnomad.journal.hex_text import written_out
 from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of
 from swimnomad.journal.raft_recipe import RaftRecipe
 from swimnomad.journal.recipe import make_core, read_recipe, with_policy
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,
+    LAST_WITH_PLAIN_HEX,
     is_before_marks,
     line_before_marks,
     make_raft_node,
@@ -103,11 +105,14 @@ class _Player:
         self.inputs += 1
         self.pending.extend(filter(None, (self.line_of(now, self.name, one) for one in effects)))
 
-    def compare(self, text: str, number: int, *, any_wording: bool = False) -> Difference | None:
+    def compare(
+        self, text: str, number: int, comparable: Callable[[str], str]
+    ) -> Difference | None:
+        """Compare a line with the next effect. `comparable` removes what may differ."""
         found = self.pending.popleft() if self.pending else None
-        if found == text or (
-            any_wording and found and _WORDING.sub("", found) == _WORDING.sub("", text)
-        ):
+        with errors_at(f"line {number}"):
+            is_same = found == text or (found and comparable(found) == comparable(text))
+        if is_same:
             self.effects += 1
             return None
         return Difference(number, text.rstrip("\n"), found and found.rstrip("\n"))
@@ -134,10 +139,10 @@ class _Node:
         """Process one journal line for this node."""
         where = f"line {number}"
         if "effect" in line:
-            yield self.gossip.compare(text, number)
+            yield self.gossip.compare(text, number, self._in_own_format)
             return
         if "raft_effect" in line:
-            yield self.raft.compare(text, number, any_wording=self.written_by != __version__)
+            yield self.raft.compare(text, number, self._without_wording)
             return
         yield self.gossip.leftover(number)
         yield self.raft.leftover(number)
@@ -155,6 +160,13 @@ class _Node:
             self.gossip.core = self.raft.core = None
         elif "fault" not in line:
             raise UsageError(f"{where}: expected an input, an effect or a fault")
+
+    def _in_own_format(self, text: str) -> str:
+        return written_out(text) if self.format <= LAST_WITH_PLAIN_HEX else text
+
+    def _without_wording(self, text: str) -> str:
+        is_same_version = self.written_by == __version__
+        return self._in_own_format(text if is_same_version else _WORDING.sub("", text))
 
     def _boot(self, line: dict[str, Any], where: str) -> None:
         if line.get("recipe") is None:

@@ -20,7 +20,7 @@ from swimnomad.journal.types import (
     fields_schema,
     summary_of,
 )
-from swimnomad.journal.writer import FORMAT, FORMAT_WITH_POLICY
+from swimnomad.journal.writer import FORMAT
 
 _START: Mapping[str, Json] = {
     "time": {"type": "number", "description": "Seconds since the start of the run."},
@@ -34,7 +34,7 @@ def journal_schema() -> Json:
     lines = [
         _object(
             {
-                "journal": {"enum": [FORMAT, FORMAT_WITH_POLICY]},
+                "journal": {"const": FORMAT},
                 "seed": {"type": ["integer", "string"]},
                 "program": {"type": "string", "description": "The version that wrote the file."},
             }
@@ -63,7 +63,7 @@ def journal_schema() -> Json:
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "One line of a swimnomad journal",
-        "description": "Bytes are hexadecimal; keys appear in the order given here.",
+        "description": "Bytes are hexadecimal, with (N) for N zero bytes. Keys are in this order.",
         "oneOf": lines,
         "$defs": definitions(),
     }

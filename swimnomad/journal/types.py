@@ -14,6 +14,7 @@ import msgspec
 
 from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
+from swimnomad.journal import hex_text
 from swimnomad.journal.rendering import UNRECORDED_FIELDS
 from swimnomad.nomad.gossip import peers as _nomad_events
 from swimnomad.protocol.raft import events as _raft_events
@@ -129,7 +130,7 @@ def _read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - see `read`
     if origin is not None and issubclass(origin, Mapping):
         return {key: read(one, arguments[1]) for key, one in value.items()}
     if hint is bytes:
-        return bytes.fromhex(value)
+        return hex_text.from_text(value)
     if hint is Address:
         host, _, port = value.rpartition(":")
         return Address(host.strip("[]"), int(port))
@@ -177,7 +178,7 @@ def schema_of(hint: Any) -> Json:  # noqa: ANN401 - any annotation
 
 
 _PLAIN: Mapping[Any, Json] = {
-    bytes: {"type": "string", "pattern": "^([0-9a-f]{2})*$"},
+    bytes: {"type": "string", "pattern": hex_text.PATTERN},
     Address: {"type": "string", "description": "host:port, IPv6 in brackets"},
     Stream: {"type": "string", "pattern": "^(in|out)-[0-9]+$"},
     float: {"anyOf": [{"type": "number"}, {"enum": ["inf", "-inf", "nan"]}]},

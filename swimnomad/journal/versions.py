@@ -7,7 +7,7 @@ from typing import Any
 from swimnomad.errors import UsageError
 from swimnomad.journal.old_votes import OldRaftNode
 from swimnomad.journal.raft_recipe import RaftRecipe
-from swimnomad.journal.writer import FORMAT_WITH_POLICY, line_of_raft_effect
+from swimnomad.journal.writer import FORMAT, line_of_raft_effect
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.effects import Emit
 from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
@@ -23,6 +23,7 @@ LAST_WITH_SENDER_ORDER = 6
 LAST_WITH_ANY_FIRST_ELECTION = 6
 LAST_WITH_CONDITIONAL_VOTES = 7
 LAST_WITH_PRUNED_BROADCASTS = 7
+LAST_WITH_PLAIN_HEX = 10
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -36,9 +37,9 @@ def writer_of(header: Mapping[str, Any]) -> str:
     """
     found = header.get("journal", "none")
     version = str(header.get("program", ""))[:_VERSION_CHARACTERS_MAX]
-    if found not in range(OLDEST_FORMAT, FORMAT_WITH_POLICY + 1):
+    if found not in range(OLDEST_FORMAT, FORMAT + 1):
         writer = f" (written by swimnomad {version})" if version else ""
-        known = f"{OLDEST_FORMAT} to {FORMAT_WITH_POLICY}"
+        known = f"{OLDEST_FORMAT} to {FORMAT}"
         raise UsageError(f"line 1: expected journal format {known}, got {found}{writer}")
     return version or _FORMAT_2
 

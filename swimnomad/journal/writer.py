@@ -10,23 +10,24 @@ a full disk.
 
 import hashlib
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from pathlib import Path
 
+from swimnomad.base.names import MEMBERS_CACHED
 from swimnomad.base.output_kinds import SIMULATED_JOURNAL, OutputKind
 from swimnomad.base.outputs import OutputFile
 from swimnomad.base.version import __version__
 from swimnomad.errors import DISK_FULL
-from swimnomad.journal.rendering import render, rest_of_line
+from swimnomad.journal.rendering import render, render_number, rest_of_line
 from swimnomad.protocol.swim.inputs import Converge, Roster
 
-FORMAT = 9
+FORMAT = 11
 """The journal format version; increment it when the meaning of a line changes."""
-FORMAT_WITH_POLICY = 10
-"""The same, if a node has a policy. An earlier version would replay that node without it."""
 FLUSH_LINES = 512
 
 OnLines = Callable[[Iterable[str]], None]
 """A reader that is given the lines of a journal whenever they are flushed."""
+_render_name = lru_cache(maxsize=MEMBERS_CACHED)(render)
 
 
 class Journal:
@@ -48,8 +49,6 @@ class Journal:
         on_disk_full: Callable[[OSError], None] | None = None,
         on_lines: OnLines | None = None,
         kind: OutputKind = SIMULATED_JOURNAL,
-        *,
-        has_policy: bool = False,
     ) -> None:
         self._on_lines = on_lines
         self._hash = hashlib.sha256()
@@ -59,8 +58,7 @@ class Journal:
             self._file = OutputFile(path, kind) if path else None
         except OSError as error:
             self._give_up(error)
-        number = FORMAT_WITH_POLICY if has_policy else FORMAT
-        header = f'"journal":{number},"seed":{render(seed)},"program":{render(__version__)}'
+        header = f'"journal":{FORMAT},"seed":{render(seed)},"program":{render(__version__)}'
         self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
         self._last_start = -1.0, "", ""
@@ -146,7 +144,7 @@ class Journal:
     def _start(self, now: float, node: str) -> str:
         last_time, last_node, start = self._last_start
         if now != last_time or node != last_node:
-            start = f'{{"time":{now!r},"node":{render(node)},"'
+            start = f'{{"time":{render_number(now)},"node":{_render_name(node)},"'
             self._last_start = now, node, start
         return start
 

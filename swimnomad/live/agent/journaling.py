@@ -59,9 +59,7 @@ class LiveJournal:
             if (earlier := Path(path).resolve()).is_file() and earlier.stat().st_size:
                 kept = set_aside(earlier)
                 log.write(Level.INFO, "agent", "renamed earlier journal", path=str(kept))
-            self._journal: Journal | None = Journal(
-                seed, Path(path), kind=AGENT_JOURNAL, has_policy=bool(config.gossip.policy)
-            )
+            self._journal: Journal | None = Journal(seed, Path(path), kind=AGENT_JOURNAL)
         except OSError as error:
             raise UsageError(f"journal {path}: cannot be written: {error_text(error)}") from None
         recipe = recipe_of(core, seed)

@@ -35,7 +35,6 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
         journal_path=options.journal_path,
         observe=options.observe,
         has_journal=options.has_journal,
-        has_policy=bool(scenario.cluster.policies),
         on_journal_lines=options.on_journal_lines,
         on_disk_full=(lambda error: report(_journal_error(options, error))) if report else None,
         has_invariants=options.has_invariants or expects_invariants(scenario),

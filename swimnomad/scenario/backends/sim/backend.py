@@ -90,7 +90,6 @@ class SimBackend(Backend):
         features: Container[str] = (),
         observe: Observe | None = None,
         has_journal: bool = True,
-        has_policy: bool = False,
         on_disk_full: Callable[[OSError], None] | None = None,
         on_journal_lines: OnLines | None = None,
         has_invariants: bool = False,
@@ -101,9 +100,7 @@ class SimBackend(Backend):
         self.stream, self.facts = stream, stream.facts
         self._journal = None
         if has_journal:
-            self._journal = Journal(
-                seed, journal_path, on_disk_full, on_journal_lines, has_policy=has_policy
-            )
+            self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None
         if logs is not None:

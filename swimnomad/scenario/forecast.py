@@ -155,11 +155,6 @@ def show_estimate(seconds: float) -> str:
     return f"{round(seconds / 60)} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
 
 
-def is_quick_on_sim(scenario: Scenario) -> bool:
-    """Return whether a run needs no progress bar. The user's own code may fork, so it gets none."""
-    return scenario.cluster.runs_own_code or run_cost(scenario, "sim") < PROGRESS_SECONDS
-
-
 def advice_before_run(scenario: Scenario) -> Iterator[str]:
     """Yield what to say before a single run on `sim`: that it will take minutes, and any hints."""
     seconds = run_cost(scenario, "sim")

@@ -40,6 +40,7 @@ def run_file(
     seed: int = 1,
     journal_path: str | os.PathLike[str] | None = None,
     *,
+    has_hash: bool = True,
     program: str | os.PathLike[str] = "",
     allow_commands: bool = False,
     attach: str | os.PathLike[str] | None = None,
@@ -55,6 +56,8 @@ def run_file(
         on: `sim`, `model`, `live`, `hosts` or `compose`.
         seed: Random seed. On real agents it determines only the random choices of steps.
         journal_path: File for the journal on `sim`; None writes no file.
+        has_hash: Whether the result has `journal_sha256` even without that file. Computing it takes
+            up to a third of the time.
         program: On `hosts` or with `attach`, the product or the program file that the nodes run.
         allow_commands: Whether to run the modules and commands that the scenario or the program
             file names.
@@ -89,9 +92,11 @@ def run_file(
     journal = None if journal_path is None else Path(journal_path)
     check_outputs([Path(path)], [Output("journal_path", journal, SIMULATED_JOURNAL)])
     # Not isolated: a test may inspect what its app has left in memory.
-    return run_scenario(
-        scenario, seed, RunOptions(on=on, journal_path=journal, allow_commands=allow_commands)
+    has_journal = has_hash or journal is not None
+    given = RunOptions(
+        on=on, has_journal=has_journal, journal_path=journal, allow_commands=allow_commands
     )
+    return run_scenario(scenario, seed, given)
 
 
 def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAULTS) -> Result:

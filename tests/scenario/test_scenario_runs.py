@@ -123,6 +123,7 @@ def test_journal_hash_matches_the_written_file(lab: Lab, tmp_path: Path) -> None
     result = run_file(lab.path, seed=2, journal_path=journal)
     assert hashlib.sha256(journal.read_bytes()).hexdigest() == result.journal_sha256
     assert result.journal_sha256 != run_file(lab.path, seed=5).journal_sha256
+    assert run_file(lab.path, seed=2, has_hash=False).journal_sha256 is None
 
 
 def test_condition_timeout_fails_its_step_and_ends_the_run(lab: Lab) -> None:

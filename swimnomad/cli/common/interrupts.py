@@ -1,12 +1,12 @@
 """Signal handling for commands that must stop their child processes before they exit."""
 
 import signal
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 
-import trio
+lazy import trio
 
-from swimnomad.live.runtime.nurseries import plain_nursery
+lazy from swimnomad.live.runtime.nurseries import plain_nursery
 
 # Windows has SIGBREAK, for Ctrl-Break, instead of SIGHUP.
 _OTHERS = [
@@ -37,13 +37,16 @@ async def cancelled_by_signals() -> AsyncIterator[trio.CancelScope]:
 
 
 @contextmanager
-def endings_as_interrupts() -> Iterator[None]:
-    """Raise `KeyboardInterrupt` on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones."""
+def endings_as_interrupts(unless: Callable[[], bool] = lambda: False) -> Iterator[None]:
+    """Raise `KeyboardInterrupt` on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones.
+
+    A signal does not count if `unless` returns that it has handled it.
+    """
     is_interrupted = False
 
     def interrupt(*_: object) -> None:
         nonlocal is_interrupted
-        if not is_interrupted:
+        if not (is_interrupted or unless()):
             is_interrupted = True
             raise KeyboardInterrupt
 

@@ -32,6 +32,8 @@ lazy from swimnomad.scenario.facts.events import Outcome
 ONE_WIDTH, MANY_WIDTH = 12, 64
 """Width of the fixed part of the display, for a single run and for multiple runs."""
 CLOCK_WIDTH = 22
+SILENCE_MAX = 20.0
+"""Seconds after which a status line is printed, unless there is a progress bar."""
 
 
 class RunProgress:

@@ -9,11 +9,9 @@ import click
 
 from swimnomad.base.prose import plural
 from swimnomad.cli.common.interrupts import endings_as_interrupts
-from swimnomad.cli.common.progress import RunProgress, run_progress
+from swimnomad.cli.common.progress import SILENCE_MAX, RunProgress, run_progress
 from swimnomad.scenario.forecast import Forecast, show_estimate
 
-SILENCE_MAX = 20.0
-"""Seconds after which a status line is printed, unless there is a progress bar."""
 LINE_GAP = 3.0
 """Minimum seconds between a line and the next intermediate result."""
 SLOW_SECONDS = 3.0

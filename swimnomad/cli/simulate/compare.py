@@ -285,7 +285,11 @@ def _run(
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
         # `load` has checked that the scenario's commands are allowed.
         options = RunOptions(
-            on=backend, on_progress=progress.set_status, allow_commands=True, running=running
+            on=backend,
+            on_progress=progress.set_status,
+            allow_commands=True,
+            running=running,
+            has_journal=False,
         )
         for seed in seeds:
             result = run_scenario(scenario, seed, options)

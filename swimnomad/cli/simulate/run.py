@@ -116,6 +116,12 @@ lazy from swimnomad.tools.sweep.settings import Setting
     " logs of an earlier run (single run on sim only).",
 )
 @option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
+@option(
+    "--no-hash",
+    is_flag=True,
+    help="Omit the journal's hash from --json and --verbose if no journal is saved. It takes up to"
+    " a third of the time.",
+)
 @option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(
     "--narrate",
@@ -162,6 +168,7 @@ def command(
     report: Path | None,
     logs: Path | None,
     no_journal: bool,
+    no_hash: bool,
     open_browser: bool,
     narrate: bool,
     packets: PacketOptions | None,
@@ -250,6 +257,7 @@ def command(
         narrate=narrate,
         cluster=cluster,
         verbose=verbose,
+        has_hash=not no_hash,
         logs=logs,
         programs=programs,
         skip_idle=skip_idle,

@@ -88,8 +88,8 @@ class RunOutputs:
 
     @property
     def needs_journal(self) -> bool:
-        """Whether an output is made from the journal, or has its hash."""
-        return bool(self.json_path or self.journal or self.report or self.packets)
+        """Whether an output is made from the journal."""
+        return bool(self.journal or self.report or self.packets)
 
     @property
     def _trace_path(self) -> Path | None:

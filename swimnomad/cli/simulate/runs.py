@@ -25,18 +25,18 @@ from swimnomad.errors import UsageError
 lazy from swimnomad.cli.common.interrupts import endings_as_interrupts
 lazy from swimnomad.cli.common.output import console
 lazy from swimnomad.cli.common.progress import run_progress
-lazy from swimnomad.cli.simulate.model_progress import model_progress
 lazy from swimnomad.cli.simulate.narrator import DemoNarrator, Narrator
 lazy from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
 lazy from swimnomad.cli.simulate.run_many import Case, ManyRuns
+lazy from swimnomad.cli.simulate.single_progress import single_progress
 lazy from swimnomad.protocol.cluster_events import RunObserver, fan_out, ignore
 lazy from swimnomad.scenario.backends.sim.log_files import check_log_directory, logs_in
 lazy from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 lazy from swimnomad.scenario.facts.events import OnProgress
 lazy from swimnomad.scenario.forecast import (
+    PROGRESS_SECONDS,
     Forecast,
     advice_before_run,
-    is_quick_on_sim,
     run_cost,
     speed_hints,
 )
@@ -69,6 +69,7 @@ class Runs:
     base: str | None = None
     """The first address of the demo's agents; None for any other run."""
     verbose: bool = False
+    has_hash: bool = True
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
     skip_idle: bool = False
@@ -105,7 +106,6 @@ class Runs:
     def run_one(self, seed: int) -> int:
         """Run one scenario with one seed and return the exit status."""
         ((file, scenario),) = self.scenarios.items()
-        is_quick = capabilities(self.backend).is_exact_simulator and is_quick_on_sim(scenario)
         if capabilities(self.backend).is_exact_simulator:
             for advice in advice_before_run(scenario):
                 click.echo(advice, err=True)
@@ -116,14 +116,17 @@ class Runs:
             click.echo("The trace omits the packets of the idle time that is skipped.", err=True)
         if self.cluster is not None:
             result = self._run_on_cluster(scenario, seed, directory)
-        elif is_quick or is_streamed:
+        elif is_streamed or (self._capabilities.is_simulated and scenario.cluster.runs_own_code):
+            # The user's own code may fork, which is unsafe beside the thread of a display.
             result = self._run(file, scenario, seed, directory)
+        elif self._capabilities.is_simulated:
+            has_bar = run_cost(scenario, self.backend) >= PROGRESS_SECONDS
+            with single_progress(scenario, has_bar=has_bar) as progress:
+                hooks = progress.set_status, progress.set_clock, progress.is_stopped
+                result = self._run(file, scenario, seed, directory, *hooks)
         else:
-            is_model = capabilities(self.backend).is_approximate
-            with model_progress(scenario) if is_model else run_progress(1) as progress:
-                result = self._run(
-                    file, scenario, seed, directory, progress.set_status, progress.set_clock
-                )
+            with run_progress(1) as bar:
+                result = self._run(file, scenario, seed, directory, bar.set_status, bar.set_clock)
         if not self.outputs.is_quiet:
             if is_streamed:
                 click.echo()
@@ -228,6 +231,7 @@ class Runs:
         return Job(scenario, seed, self._options(directory), record, Recorder)
 
     def _options(self, directory: Path | None) -> RunOptions:
+        shows_hash = self.verbose or self.outputs.json_path is not None
         return RunOptions(
             on=self.backend,
             running=self.running,
@@ -235,7 +239,7 @@ class Runs:
             keep_in=self.outputs.agents_in(directory),
             base=self.base,
             # Hashing the journal slows a run down, so do it only if the hash is shown or stored.
-            has_journal=self.verbose or self.outputs.needs_journal,
+            has_journal=self.outputs.needs_journal or (self.has_hash and shows_hash),
             journal_path=self.outputs.journal_in(
                 directory if self._capabilities.has_journal else None
             ),
@@ -250,6 +254,7 @@ class Runs:
         directory: Path | None,
         on_progress: OnProgress | None = None,
         on_clock: Callable[[Callable[[], float]], None] | None = None,
+        is_stopped: Callable[[], bool] = bool,
     ) -> Result:
         """Execute one run in this process."""
         observers: list[RunObserver] = []
@@ -274,6 +279,7 @@ class Runs:
                     watched_by=fan_out(observers),
                     on_progress=on_progress or ignore,
                     on_clock=on_clock or ignore,
+                    is_stopped=is_stopped,
                     on_unwritten=self.outputs.unwritten.add,
                     logs=logs,
                     on_journal_lines=trace.feed if trace else None,

@@ -41,6 +41,8 @@ class RunOptions(Value, frozen=True, kw_only=True):
     on_progress: OnProgress = ignore
     on_clock: Callable[[Callable[[], float]], None] = ignore
     """Is given a function that returns the run's time. Another thread may call that function."""
+    is_stopped: Callable[[], bool] = bool
+    """On a simulator, returns whether to end the run now, with the result so far."""
 
     # On real agents:
     keep_in: Path | None = None
@@ -52,7 +54,7 @@ class RunOptions(Value, frozen=True, kw_only=True):
 
     # On `sim`:
     has_journal: bool = True
-    """Whether to compute the journal's hash, which takes a quarter of the run time."""
+    """Whether to compute the journal's hash, which takes up to a third of the run time."""
     journal_path: Path | None = None
     on_journal_lines: OnLines | None = None
     on_unwritten: Callable[[str], None] | None = None

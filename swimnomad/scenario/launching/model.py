@@ -27,7 +27,7 @@ class ModelLauncher(Launcher):
         run = modelled_run(scenario, seed, options)
         state = run.backend.cluster.state
         options.on_clock(lambda: state.now)
-        result = run.backend.tasks.run(Player(run).play())
+        result = run.backend.tasks.run(Player(run, is_stopped=options.is_stopped).play())
         size = run.backend.cluster.tables.size
         del run
         release_arrays(size)

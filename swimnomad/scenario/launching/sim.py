@@ -71,7 +71,9 @@ def _run_simulated(scenario: Scenario, seed: int, options: RunOptions) -> Result
     try:
         run = simulated_run(scenario, seed, options)
         options.on_clock(lambda: run.backend.now)
-        player = Player(run, stops_if_hopeless=options.stops_if_hopeless)
+        player = Player(
+            run, stops_if_hopeless=options.stops_if_hopeless, is_stopped=options.is_stopped
+        )
         return run.backend.complete(player.play())
     except OSError as error:  # A simulation touches no other file.
         if options.journal_path is None:

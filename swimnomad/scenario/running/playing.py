@@ -1,11 +1,12 @@
 """Plays a scenario file: submits its steps when they are due, and waits until they are over."""
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
-from swimnomad.scenario.running.reporting import final_result
+from swimnomad.scenario.running.reporting import final_result, stopped_result
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.settling import Settling
 from swimnomad.scenario.running.step_log import StepFailed
@@ -19,10 +20,17 @@ class Player:
         run: The run, which has not been opened.
         stops_if_hopeless: Whether to end, with the checks undecided, once an overseer sees no
             hope, as after the loss of a quorum.
+        is_stopped: Returns whether the user wants the result so far.
     """
 
-    def __init__(self, run: Run[Backend], *, stops_if_hopeless: bool = False) -> None:
-        self._run, self._stops_if_hopeless = run, stops_if_hopeless
+    def __init__(
+        self,
+        run: Run[Backend],
+        *,
+        stops_if_hopeless: bool = False,
+        is_stopped: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._run, self._stops_if_hopeless, self._is_stopped = run, stops_if_hopeless, is_stopped
         self._scenario, self._loop, self._checker = run.scenario, run.loop, run.checker
         self._backend, self._facts, self._stream = run.backend, run.facts, run.stream
         self._is_strict = not run.scenario.exact_timing
@@ -47,9 +55,11 @@ class Player:
                     await self._wait_for_checks()
             with suppress(StepFailed):
                 await run.wind_down()
+            if self._is_stopped():
+                return await stopped_result(run)
             for overseer in run.overseers:
                 overseer.conclude(run.scenario)
-            if not self._must_stop():
+            if not self._has_ended_early():
                 has_begun = bool(run.log.executed or not self._scenario.steps)
                 is_set_up = has_begun or not self._is_strict or not run.log.failures
                 await self._backend.take_samples()
@@ -93,6 +103,9 @@ class Player:
         loop.wake()
 
     def _must_stop(self) -> bool:
+        return self._is_stopped() or self._has_ended_early()
+
+    def _has_ended_early(self) -> bool:
         return self._is_abandoned() or (self._is_strict and bool(self._facts.user_errors.all))
 
     def _is_abandoned(self) -> bool:

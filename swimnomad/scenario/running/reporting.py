@@ -15,6 +15,7 @@ from swimnomad.scenario.results.skipping import skipped_sentences, skipped_time
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.unsimulated import gaps_of
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import Backend
 lazy from swimnomad.scenario.results.outside import with_outside
 lazy from swimnomad.scenario.results.user_failures import app_check
@@ -35,6 +36,13 @@ async def preview(run: Run[Backend]) -> Result:
 async def final_result(run: Run[Backend], ending: Ending = "over") -> Result:
     """Return the result of a run that has ended."""
     return await _complete(run, run.checker.results(), ending)
+
+
+async def stopped_result(run: Run[Backend]) -> Result:
+    """Return the result of a run that the user has stopped. It has not passed."""
+    measured = f"the run was stopped after {show_seconds(run.backend.now)}, before its end"
+    stop = CheckResult("run", False, "the run finishes", measured, unknown=True)
+    return await _complete(run, [*await run.checker.results_if_stopped(), stop], "preview")
 
 
 async def _complete(run: Run[Backend], expected: Sequence[CheckResult], ending: Ending) -> Result:

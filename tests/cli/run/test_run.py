@@ -163,9 +163,10 @@ def test_journal_is_rendered_only_when_hash_is_needed(
         return hashes[-1]
 
     monkeypatch.setattr(SimBackend, "journal_sha256", noted)
-    for options in ((), ("--seeds", "1..2", "--jobs", "1"), ("--json", "-")):
+    unhashed = ("--json", "-", "--verbose", "--no-hash")
+    for options in ((), ("--seeds", "1..2", "--jobs", "1"), unhashed, ("--json", "-")):
         assert swimnomad("run", scenario(tmp_path, HOLDS), *options).status == 0
-    assert [one is not None for one in hashes] == [False, False, False, True]
+    assert [one is not None for one in hashes] == [False, False, False, False, True]
 
 
 def test_markup_in_a_name_is_printed_literally(swimnomad: CommandLine, tmp_path: Path) -> None:

@@ -5,8 +5,8 @@ import threading
 import pytest
 
 from swimnomad.cli.common.progress import RunProgress
-from swimnomad.cli.simulate import model_progress
-from swimnomad.cli.simulate.model_progress import ModelProgress
+from swimnomad.cli.simulate import single_progress
+from swimnomad.cli.simulate.single_progress import SingleProgress
 from swimnomad.scenario import run
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.forecast import least_length, run_cost
@@ -17,7 +17,7 @@ ZONES = "cluster: {product: consul, zones: {a: 1200, b: 1200, c: 1200}, start: c
 
 def lines_of(capsys, length, readings):
     """Return what is printed if the simulated time has these values, one for each second."""
-    progress, clock = ModelProgress(RunProgress(), length), iter(readings)
+    progress, clock = SingleProgress(RunProgress(), length), iter(readings)
     progress.sample(-60.0)  # The time for compiling does not count.
     progress.set_clock(lambda: next(clock))
     progress.set_status("step 1")
@@ -73,7 +73,7 @@ def test_long_partition_raises_the_estimate_for_many_runs() -> None:
 
 
 def test_run_prints_progress_to_a_pipe(capsys, monkeypatch) -> None:
-    has_sampled, sample, run_scenario = threading.Event(), ModelProgress.sample, run.run_scenario
+    has_sampled, sample, run_scenario = threading.Event(), SingleProgress.sample, run.run_scenario
 
     def sample_and_notify(progress, now):
         sample(progress, now)
@@ -86,9 +86,9 @@ def test_run_prints_progress_to_a_pipe(capsys, monkeypatch) -> None:
             assert has_sampled.wait(60)
         return result
 
-    monkeypatch.setattr(model_progress, "FIRST_ESTIMATE", 0.0)
-    monkeypatch.setattr(model_progress, "SAMPLE_INTERVAL", 0.01)
-    monkeypatch.setattr(ModelProgress, "sample", sample_and_notify)
+    monkeypatch.setattr(single_progress, "FIRST_ESTIMATE", 0.0)
+    monkeypatch.setattr(single_progress, "SAMPLE_INTERVAL", 0.01)
+    monkeypatch.setattr(SingleProgress, "sample", sample_and_notify)
     monkeypatch.setattr("swimnomad.cli.simulate.runs.run_scenario", run_until_sampled)
     done = CommandLine(capsys, monkeypatch)("run", "kill-one", "--on", "model", "--json", "-")
     assert done.json()["passed"]

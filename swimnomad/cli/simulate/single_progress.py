@@ -1,14 +1,16 @@
-"""Progress of a single run on the model, with an estimate from its measured speed."""
+"""Progress of a single simulated run, with an estimate from its measured speed, and its stop."""
 
+import math
+import signal
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from time import monotonic
 
 import click
 
-from swimnomad.cli.common.progress import RunProgress, run_progress
-from swimnomad.cli.simulate.batch_progress import SILENCE_MAX
+from swimnomad.cli.common.interrupts import endings_as_interrupts
+from swimnomad.cli.common.progress import SILENCE_MAX, RunProgress, run_progress
 from swimnomad.scenario.forecast import Pace, least_length, show_estimate
 from swimnomad.scenario.steps.base.scenario import Scenario
 
@@ -16,9 +18,11 @@ FIRST_ESTIMATE = 5.0
 """Seconds from the start of the simulation to the first estimate. A shorter run stays quiet."""
 SAMPLE_INTERVAL = 0.5
 """Seconds between two readings of the simulated time."""
+STOP_TIMEOUT = 5.0
+"""Seconds after Ctrl-C from which a run that has not stopped is interrupted without a result."""
 
 
-class ModelProgress:
+class SingleProgress:
     """Reports a run's progress in a bar or, without one, in lines on standard error.
 
     Args:
@@ -32,6 +36,7 @@ class ModelProgress:
         self._read_clock: Callable[[], float] | None = None
         self._status = ""
         self._next_line: float | None = None
+        self._stop_by = math.inf
 
     def set_status(self, text: str) -> None:
         """Note what the run is doing."""
@@ -43,10 +48,23 @@ class ModelProgress:
         self._read_clock = read
         self._bar.set_clock(read)
 
+    def request_stop(self) -> bool:
+        """Ask the run to end with the result so far. Return False if it must be interrupted."""
+        if self._read_clock is None or self.is_stopped():
+            return False
+        self._stop_by = monotonic() + STOP_TIMEOUT
+        return True
+
+    def is_stopped(self) -> bool:
+        """Return whether the run has been asked to end."""
+        return self._stop_by < math.inf
+
     def sample(self, now: float) -> None:
         """Read the simulated time, and print a line if one is due."""
         if self._read_clock is None:  # The model is being compiled, and says so itself.
             return
+        if now >= self._stop_by:
+            signal.raise_signal(signal.SIGINT)
         simulated = self._read_clock()
         self._pace.add(now, simulated)
         if self._next_line is None:
@@ -75,19 +93,20 @@ class ModelProgress:
 
 
 @contextmanager
-def model_progress(scenario: Scenario) -> Iterator[ModelProgress]:
-    """Show the progress of one run during the block."""
-    with run_progress(1) as bar:
-        progress, done = ModelProgress(bar, least_length(scenario)), threading.Event()
+def single_progress(scenario: Scenario, *, has_bar: bool) -> Iterator[SingleProgress]:
+    """Show the progress of one run during the block, in which Ctrl-C and SIGTERM stop it."""
+    with run_progress(1) if has_bar else nullcontext(RunProgress()) as bar:
+        progress, done = SingleProgress(bar, least_length(scenario)), threading.Event()
 
         def follow() -> None:
             while not done.wait(SAMPLE_INTERVAL):
                 progress.sample(monotonic())
 
         watcher = threading.Thread(target=follow, daemon=True)
-        watcher.start()
-        try:
-            yield progress
-        finally:
-            done.set()
-            watcher.join()
+        with endings_as_interrupts(unless=progress.request_stop):
+            watcher.start()
+            try:
+                yield progress
+            finally:
+                done.set()
+                watcher.join()

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
+from time import monotonic
 
 import click
 
@@ -44,14 +45,14 @@ lazy from swimnomad.cli.simulate.batch_progress import (
 )
 lazy from swimnomad.cli.simulate.report import open_page
 lazy from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
-lazy from swimnomad.scenario.forecast import speed_hints
+lazy from swimnomad.scenario.forecast import show_estimate, speed_hints
 lazy from swimnomad.scenario.spec.capabilities import capabilities
 lazy from swimnomad.scenario.spec.units import write_duration
 lazy from swimnomad.tools.batch.harm import harms_in
 lazy from swimnomad.tools.engines import Engine, JobCrashed
 lazy from swimnomad.tools.sweep.grid import choose_grid
 lazy from swimnomad.tools.sweep.limit.runs import LimitSweep
-lazy from swimnomad.tools.sweep.limit.text import limit_table
+lazy from swimnomad.tools.sweep.limit.text import brackets, limit_table
 lazy from swimnomad.tools.sweep.limit.values import Range, parse_range
 lazy from swimnomad.tools.sweep.settings import Setting, SettingError
 lazy from swimnomad.tools.sweep.store import RunStore
@@ -166,7 +167,8 @@ def command(
 
     With --limit, the sweep bisects a range, and then runs new seeds at the last value that passed.
     It steps back if too many fail, until it has proved that 95% of the runs pass. If --time is
-    reached first, it states the fraction that it has proved.
+    reached first, it states the fraction that it has proved. With --on auto, a search that would
+    take minutes on sim uses the model, if that is much faster and can decide the checks.
 
     Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
     extended runs only what is missing.
@@ -194,7 +196,15 @@ def command(
         programs.check_backends(on)
     with files_read(file.path) as inputs, _blaming_limit(span):
         varied = (*settings, span.ends) if span else settings
-        grid, which = choose_grid(file.path, varied, on, skip_idle=skip_idle, like=likeness)
+        runs_each = min(len(seeds), LIMIT_RUNS_PER_END) if span else len(seeds)
+        grid, which = choose_grid(
+            file.path,
+            varied,
+            on,
+            skip_idle=skip_idle,
+            like=likeness,
+            search_runs=runs_each if span else 0,
+        )
         if app:
             grid.adapt = programs.apply
         store = open_store(cache_dir, "sweep")
@@ -208,7 +218,6 @@ def command(
     echo_model_limits(sweep.scenarios)
     if which:
         click.echo(which, err=True)
-    runs_each = min(len(seeds), LIMIT_RUNS_PER_END) if span else len(seeds)
     for hint in (
         speed_hints(sweep.scenarios, runs_each) if capabilities(grid.on).is_exact_simulator else ()
     ):
@@ -269,31 +278,35 @@ def _announce(index: Path | None, *, open_browser: bool) -> None:
 
 def _search(search: LimitSweep, engine: Engine, store: RunStore | None, time_limit: float) -> bool:
     """Execute the runs of `--limit`, and return whether they were not interrupted."""
+    deadline = monotonic() + time_limit
+
+    def runs() -> str:
+        finished = plural(search.finished, "run")
+        return f"{finished}, {search.cached:,} of them cached" if search.cached else finished
 
     def status() -> str:
-        runs = plural(search.finished, "run")
-        return f"{runs}, {search.cached:,} of them cached" if search.cached else runs
+        seconds = min(search.seconds_left(engine.workers), deadline - monotonic())
+        return f"searching: {brackets(search)}; {runs()}, about {show_estimate(seconds)} left"
 
     if store is not None:
         click.echo(f"cache: {store.path.parent}", err=True)
     try:
         # The number of runs is not known in advance, so the display is that of a single run.
         with (
-            batch_progress(1, lambda: f"searching: {status()}") as progress,
+            batch_progress(1, status) as progress,
             closing(search.run(engine, time_limit)) as results,
         ):
             for values, result in results:
-                line = f"{values}, seed {result.seed}: {result.outcome}"
-                progress.bar.set_status(f"{status()}; {line}")
+                progress.bar.set_status(status())
                 if result.wall_seconds >= SLOW_SECONDS:
-                    progress.say(line)
+                    progress.say(f"{values}, seed {result.seed}: {result.outcome} [{status()}]")
     except KeyboardInterrupt:
-        click.echo(f"swimnomad sweep: interrupted after {status()}", err=True)
+        click.echo(f"swimnomad sweep: interrupted after {runs()}", err=True)
         return False
     except JobCrashed:
         click.echo(f"swimnomad sweep: internal error while running {search.crashed}", err=True)
         raise
-    click.echo(status(), err=True)
+    click.echo(runs(), err=True)
     return True
 
 

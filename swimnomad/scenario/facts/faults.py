@@ -242,6 +242,8 @@ class FaultLog:
         self.timing = timing
         self.of_process: dict[str, Fault] = {}
         """The pause, kill or leave of each node that is not running."""
+        self.kinds: set[FaultKind] = set()
+        """The kinds of all faults so far."""
         self.member_changes: list[MembersChanged] = []
         self.origin = 0.0
         """The time from which the scenario's `at` counts."""
@@ -375,4 +377,5 @@ class FaultLog:
     def _add(self, fault: Fault) -> Fault:
         fault.number = len(self.all)
         self._by_time.add(fault)
+        self.kinds.add(fault.kind)
         return fault

@@ -12,12 +12,13 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import LEAVE
 from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.results.result import QueueResults, Result
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import DEFAULT, capabilities
 from swimnomad.scenario.spec.cluster import ClusterKeys, ScenarioCluster
 from swimnomad.scenario.spec.features import declared, feature_of
 from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Scene
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import all_steps
 from swimnomad.sim.tcp_packets import tcp_settings
 
 BACKLOG_DEPTH, BACKLOG_TIME = 4096, 900.0
@@ -29,7 +30,9 @@ def as_far_as_simulated(
     result: CheckResult, expectation: Expectation, scene: Scene, scenario: Scenario
 ) -> CheckResult:
     """Return the result of a check, which is unknown if the real cluster could give another."""
-    why = _unlimited_writers(scene, scenario)
+    # A stopped node refuses a connection at once, and the kernel of a paused one accepts it.
+    has_link_fault = not all(kind.silences for kind in scene.facts.faults.kinds)
+    why = _unlimited_writers(scenario, scene.backend.name, has_link_fault=has_link_fault)
     for gap in gaps_of(scene.cluster, scene.backend.name, scene.facts, scene.backend.now):
         if _can_change(gap.area, expectation.args) and (result.passed or not gap.only_adds_load):
             why = why or gap.text
@@ -42,16 +45,34 @@ def gaps_of(cluster: ScenarioCluster, on: str, facts: Facts, now: float) -> list
     """Return what was not simulated, as far as a run has depended on it until now."""
     if capabilities(on).is_attached:
         return []
-    gaps = list(_unknown_keys(cluster))  # A real program does not get these keys either.
-    if cluster.main_program == OWN_AGENT:
-        gaps += _of_product(cluster, on)
-        for kind in declared(ClusterKeys, "keys", cluster.features):
-            gaps += cluster.of(kind).gaps(cluster, on)
     return [
         gap
-        for gap in gaps
+        for gap in _possible_gaps(cluster, on)
         if _was_used(gap.area, cluster, facts) and _has_happened(gap.trigger, facts, now)
     ]
+
+
+def decides_as_much(scenario: Scenario, on: str) -> bool:
+    """Return whether a simulator can be expected to decide the checks that `sim` decides."""
+    cluster, checks = scenario.cluster, [one.args for one in scenario.expect]
+    areas = {
+        gap.area for gap in {*_possible_gaps(cluster, on)} - {*_possible_gaps(cluster, DEFAULT)}
+    }
+    if any(_can_change(area, check) for area in areas for check in checks):
+        return False
+    network = scenario.network
+    steps = (step.args for step in all_steps(scenario.steps) if step.args.DISTURBS)
+    are_silent = all(one.fault_kind.silences or one.starts_processes for one in steps)
+    has_link_fault = not are_silent or bool(network.highest_loss or network.stalls)
+    return not _unlimited_writers(scenario, on, has_link_fault=has_link_fault)
+
+
+def _possible_gaps(cluster: ScenarioCluster, on: str) -> Iterator[Gap]:
+    yield from _unknown_keys(cluster)  # A real program does not get these keys either.
+    if cluster.main_program == OWN_AGENT:
+        yield from _of_product(cluster, on)
+        for kind in declared(ClusterKeys, "keys", cluster.features):
+            yield from cluster.of(kind).gaps(cluster, on)
 
 
 def _unknown_keys(cluster: ScenarioCluster) -> Iterator[Gap]:
@@ -86,7 +107,7 @@ def _was_used(area: Area, cluster: ScenarioCluster, facts: Facts) -> bool:
             has_started = cluster.start == "empty" or any(nodes.started.values())
             return has_started or bool(facts.lists.ever_failed)
         case "leaves":
-            return any(fault.kind is LEAVE for fault in facts.faults.all)
+            return LEAVE in facts.faults.kinds
         case "raft":
             return cluster.raft
         case "gossip" | "ring" | "traffic":
@@ -120,17 +141,16 @@ def without_unsimulated_figures(result: Result, scenario: Scenario) -> Result:
     return replace(result, queues=QueueResults(), queue_peak=None, messages=None, bytes=None)
 
 
-def _unlimited_writers(scene: Scene, scenario: Scenario) -> str:
+def _unlimited_writers(scenario: Scenario, on: str, *, has_link_fault: bool) -> str:
     """Return why the product could have dropped packets for lack of a writer; or else nothing."""
-    product, network = scene.cluster.definition, scenario.network
-    if capabilities(scene.backend.name).limits_tcp_writers or product.packets != "tcp":
+    product, network = scenario.cluster.definition, scenario.network
+    if capabilities(on).limits_tcp_writers or product.packets != "tcp":
         return ""
     links = (network, *network.links)
     delay = max((link.latency.longest for link in links if link.latency), default=0.0)
-    # A stopped node refuses a connection at once, and the kernel of a paused one accepts it.
-    if not all(fault.kind.silences for fault in scene.facts.faults.all):
+    if has_link_fault:
         cause = "a network fault"
-    elif not tcp_settings(scene.cluster.settings).is_reliable(delay):
+    elif not tcp_settings(scenario.cluster.settings).is_reliable(delay):
         cause = "this latency"
     else:
         return ""

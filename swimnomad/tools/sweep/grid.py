@@ -24,6 +24,8 @@ from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_tree, read_adaptation, read_tree
 from swimnomad.scenario.files.validate_form import TOP_KEYS
 from swimnomad.scenario.files.writing import written_value
+from swimnomad.scenario.forecast import HINT_FRACTION, run_cost, show_estimate
+from swimnomad.scenario.running.unsimulated import decides_as_much
 from swimnomad.scenario.spec.capabilities import DEFAULT, approximate_backends, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, cluster_fields
 from swimnomad.scenario.spec.initial_conditions import Adaptation
@@ -44,6 +46,8 @@ lazy from swimnomad.scenario.files.adapting import AdaptedFile
 lazy from swimnomad.scenario.files.like import Likeness
 
 COMBINATIONS_MAX = 10_000
+SEARCH_SECONDS = 120.0
+"""Estimated CPU seconds up to which a search stays on the exact simulator."""
 NODES_KEY, PRODUCT_KEY = "cluster.nodes", "cluster.product"
 
 
@@ -246,11 +250,13 @@ def choose_grid(
     skip_idle: bool = False,
     like: Likeness | None = None,
     figures: tuple[Reference, ...] = (),
+    search_runs: int = 0,
 ) -> tuple[Grid, str]:
     """Return the grid and a note naming its simulator; the note is empty for the default.
 
-    `auto` selects the model if any combination is large and the model supports all of them. Only
-    the exact simulator supports `skip_idle`.
+    `auto` selects the model if any combination is large and the model supports all of them. It
+    also does so for a search that needs about `search_runs` runs of each combination, if the model
+    saves most of a long time. Only the exact simulator supports `skip_idle`.
 
     Raises:
         UsageError: If the file or a combination is invalid.
@@ -262,9 +268,11 @@ def choose_grid(
         return make(on), "using the large-cluster model" if capabilities(on).is_approximate else ""
     unchecked = make(None)
     nodes = max(sum(unchecked.scenario(values).cluster.sizes.values()) for values in unchecked)
-    if nodes <= LARGE or not approximate_backends():
+    if not approximate_backends():
         return make(), ""
     model = approximate_backends()[0]
+    if nodes <= LARGE:
+        return _for_search(make, model, search_runs) if search_runs else (make(), "")
     try:
         grid = _checked(make(model))
     except UsageError as refusal:
@@ -282,6 +290,24 @@ def choose_grid(
             f"using the exact simulator, because the model does not support this sweep: {refusal}",
         )
     return grid, f"using the large-cluster model for up to {nodes:,} nodes; --on sim is exact"
+
+
+def _for_search(make: Callable[[str], Grid], model: str, runs: int) -> tuple[Grid, str]:
+    """Return the grid of the simulator that is cheaper for a search, and a note on the model."""
+    exact = make(DEFAULT)
+    seconds = runs * sum(run_cost(exact.scenario(values), DEFAULT) for values in exact)
+    if seconds < SEARCH_SECONDS:
+        return exact, ""
+    try:
+        grid = _checked(make(model))
+    except UsageError:
+        return exact, ""
+    scenarios = [grid.scenario(values) for values in grid]
+    is_cheaper = runs * sum(run_cost(one, model) for one in scenarios) < seconds * HINT_FRACTION
+    if not (is_cheaper and all(decides_as_much(one, model) for one in scenarios)):
+        return exact, ""
+    why = f"this search would take about {show_estimate(seconds)} of CPU time on {DEFAULT}"
+    return grid, f"using the large-cluster model, because {why}; --on {DEFAULT} is exact"
 
 
 def _reason(error: UsageError) -> str:

@@ -1,12 +1,16 @@
 """Executes the runs of one search for each combination of settings."""
 
 import math
-from collections.abc import Generator, Iterator
+from collections import deque
+from collections.abc import Container, Generator, Iterator, Mapping
 from contextlib import closing
-from itertools import islice, product, zip_longest
+from functools import partial
+from itertools import count, islice, product, repeat, zip_longest
+from statistics import fmean
 from time import monotonic  # noqa: TID251 - only for the time limit
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.forecast import run_cost
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.results.result import Result
@@ -23,6 +27,11 @@ from swimnomad.tools.sweep.sweep import Sweep, run_all
 
 FAR_END_SECONDS_MAX = 30.0
 """Maximum estimated duration of a run that only checks whether the failing end does fail."""
+RECENT_RUNS = 8
+"""Number of runs from which the duration of the later ones is estimated."""
+
+type Run = tuple[int, int]
+"""The position of a value, and a seed."""
 
 
 class Question:
@@ -43,11 +52,13 @@ class Question:
         self.results: dict[int, dict[int, Result]] = {}
         self.has_ended = False
         self._scenarios: dict[int, Scenario] = {}
-        self._finished: dict[tuple[int, int], Result] = {}
+        self._finished: dict[Run, Result] = {}
         # The estimate knows nothing of storms, which can take hours at the sizes of the model.
         costs = [run_cost(self.scenario(end), grid.on) for end in (0, len(self.values) - 1)]
         is_cheap = capabilities(grid.on).is_exact_simulator and max(costs) <= FAR_END_SECONDS_MAX
-        self.search = Search(len(self.values), seeds, checks_far_end=is_cheap)
+        self._durations = deque([fmean(costs)], RECENT_RUNS)
+        self._new_search = partial(Search, len(self.values), seeds, checks_far_end=is_cheap)
+        self.search = self._new_search()
         self._steps = self.search.steps()
         self._request: Request = next(self._steps)
 
@@ -64,18 +75,49 @@ class Question:
             self._scenarios[position] = self._grid.scenario((*self.choices, self.values[position]))
         return self._scenarios[position]
 
-    def wanted(self, count: int) -> list[tuple[Question, int, int]]:
-        """Return the position and seed of the run that is needed next, and of likely later ones.
+    @property
+    def seconds_left(self) -> float:
+        """The estimated time that one worker needs for the rest of the search."""
+        return 0.0 if self.has_ended else self.search.runs_left * fmean(list(self._durations))
 
-        There are at most `count` of them.
-        """
+    def wanted(self) -> Iterator[Run]:
+        """Yield the run that is needed next, and then those that may be needed after it."""
         position, seeds = self._request
-        missing = (seed for seed in seeds if (position, seed) not in self._finished)
-        return [(self, position, seed) for seed in islice(missing, count)]
+        if len(seeds) > 1:
+            runs: Iterator[Run] = ((position, seed) for seed in seeds)
+        else:
+            runs = self._runs_after_guesses()
+        return (run for run in runs if run not in self._finished)
+
+    def _runs_after_guesses(self) -> Iterator[Run]:
+        """Yield the runs that follow from each outcome of the earlier ones, breadth first.
+
+        They stay between the values that were needed so far. A run beyond those can be a storm.
+        """
+        needed = [*self.results, self._request.position]
+        guesses: deque[dict[Run, Outcome]] = deque([{}])
+        while guesses:
+            guess = guesses.popleft()
+            run = self._first_missing(guess)
+            if run is not None and min(needed) <= run[0] <= max(needed):
+                yield run
+                guesses += ({**guess, run: "passed"}, {**guess, run: "failed"})
+
+    def _first_missing(self, guess: Mapping[Run, Outcome]) -> Run | None:
+        """Repeat the search with some assumed outcomes, and return the first run that it lacks."""
+        steps = self._new_search().steps()
+        position, seeds = next(steps)
+        while (run := (position, seeds[0])) in self._finished or run in guess:
+            try:
+                position, seeds = steps.send(guess.get(run) or self._finished[run].outcome)
+            except StopIteration:
+                return None
+        return run
 
     def add(self, position: int, result: Result) -> None:
         """Record a run, and advance the search as far as the finished runs allow."""
         self._finished[position, result.seed] = result
+        self._durations.append(result.wall_seconds)
         while not self.has_ended:
             position, seeds = self._request
             if (known := self._finished.get((position, seeds[0]))) is None:
@@ -118,37 +160,67 @@ class LimitSweep:
     def run(self, engine: Engine, time_limit: float = math.inf) -> Generator[tuple[str, Result]]:
         """Execute runs until all searches have ended, yielding each one's values and result.
 
-        After `time_limit` seconds, no further batch of runs starts. At least one run is not from
-        the cache, so that a repeated search always makes progress.
+        After `time_limit` seconds, no further run starts. At least one run is not from the cache,
+        so that a repeated search always makes progress.
         """
-        options = RunOptions(on=self.grid.on, has_journal=False)
         deadline = monotonic() + time_limit
-        while batch := self._next_batch(engine.workers):
-            if self.finished > self.cached and monotonic() > deadline:
-                self.is_out_of_time = True
-                return
-            jobs = [Job(question.scenario(at), seed, options) for question, at, seed in batch]
-            names = [self.grid.describe((*one.choices, one.values[at])) for one, at, _ in batch]
-            self.cached += sum(map(self._is_cached, jobs))
-            try:
-                with closing(run_all(engine, jobs, self._store)) as results:
-                    for number, result in results:
-                        question, position, _ = batch[number]
-                        question.add(position, result)
-                        self.finished += 1
-                        yield names[number], result
-            except JobCrashed as error:
-                self.crashed = f"{names[error.number]}, seed {jobs[error.number].seed}"
-                raise
+        while self._open_questions() and not self.is_out_of_time:
+            yield from self._run_while_busy(engine, deadline)
+        self.is_out_of_time &= bool(self._open_questions())
 
-    def _is_cached(self, job: Job) -> bool:
-        return bool(self._store and self._store.get(job.scenario, job.seed, self.grid.on))
+    def _open_questions(self) -> list[Question]:
+        return [question for question in self.questions if not question.has_ended]
 
-    def _next_batch(self, workers: int) -> list[tuple[Question, int, int]]:
-        """Return the next run of each open search, and later ones for workers that would idle."""
-        wanted = [question.wanted(workers) for question in self.questions if not question.has_ended]
+    def _run_while_busy(self, engine: Engine, deadline: float) -> Generator[tuple[str, Result]]:
+        """Give each free worker the most urgent run, until there is none that could be needed."""
+        options = RunOptions(on=self.grid.on, has_journal=False)
+        under_way: dict[int, tuple[Question, Run]] = {}
+        from_cache: set[int] = set()
+
+        def jobs() -> Iterator[Job]:
+            for number in count():
+                if self.finished > self.cached and monotonic() > deadline:
+                    self.is_out_of_time = True
+                    return
+                if (following := self._next_run(under_way.values(), engine.workers)) is None:
+                    return
+                question, (position, seed) = under_way[number] = following
+                job = Job(question.scenario(position), seed, options)
+                if self._store and self._store.get(job.scenario, seed, self.grid.on):
+                    from_cache.add(number)
+                yield job
+
+        try:
+            with closing(run_all(engine, jobs(), self._store)) as results:
+                for number, result in results:
+                    question, (position, _) = under_way.pop(number)
+                    question.add(position, result)
+                    self.finished += 1
+                    self.cached += number in from_cache
+                    yield self._describe(question, position), result
+                    if not self._open_questions():
+                        return
+        except JobCrashed as error:
+            question, (position, seed) = under_way[error.number]
+            self.crashed = f"{self._describe(question, position)}, seed {seed}"
+            raise
+
+    def _describe(self, question: Question, position: int) -> str:
+        return self.grid.describe((*question.choices, question.values[position]))
+
+    def _next_run(
+        self, under_way: Container[tuple[Question, Run]], workers: int
+    ) -> tuple[Question, Run] | None:
+        """Return the next run of an open search, or a later one for a worker that would idle."""
+        questions = self._open_questions()
+        wanted = (zip(repeat(one), islice(one.wanted(), workers)) for one in questions)
         by_urgency = (run for runs in zip_longest(*wanted) for run in runs if run is not None)
-        return list(islice(by_urgency, max(workers, len(wanted))))
+        likeliest = islice(by_urgency, max(workers, len(questions)))
+        return next((run for run in likeliest if run not in under_way), None)
+
+    def seconds_left(self, workers: int) -> float:
+        """Estimate how long the searches will still take."""
+        return sum(question.seconds_left for question in self.questions) / workers
 
     def outcomes(self) -> Outcomes:
         """Return the runs so far as those of a sweep over the values that were tried."""

@@ -13,6 +13,7 @@ The k-th attempt may be wrong with a probability of 5% / (k (k + 1)), so all att
 """
 
 import math
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Generator, Sequence
 from typing import Literal, NamedTuple
@@ -47,6 +48,8 @@ LAST_GIVING_UP_ODDS = 1000
 NEAR_RUNS = 40
 """If an attempt lasted for this many runs, the limit is near, and the steps back get shorter."""
 STEP_GROWTH = 1.5
+PROOF_RUNS_MAX = 4096
+"""The most runs that an estimate expects of one attempt."""
 
 Shape = Literal["limit", "passes", "fails", "not-monotonic", "unconfirmed"]
 Outcomes = tuple[Outcome, ...]
@@ -113,6 +116,8 @@ class Search:
     Attributes:
         finding: What the runs so far have proved. It is final once `steps` has ended.
         lacks_seeds: Whether the search has ended because it had used all seeds.
+        bracket: The position that seems to pass, and the nearest one beyond it that did not.
+        runs_left: The number of runs that the search still needs, if all of the proof passes.
     """
 
     def __init__(self, count: int, seeds: range, *, checks_far_end: bool) -> None:
@@ -121,6 +126,8 @@ class Search:
         self._checks_far_end = checks_far_end
         self.finding = UNCONFIRMED
         self.lacks_seeds = False
+        self.bracket: tuple[int | None, int | None] = None, None
+        self.runs_left = count.bit_length() + _runs_to_prove(0, 0, _error_of(1))
 
     def steps(self) -> Steps[None]:
         """Request runs until the search has ended. The same run may be requested again."""
@@ -188,6 +195,7 @@ class Search:
             positions = [order[index]]
             if failing is None:  # A claim about the whole range must be proved at both ends.
                 claim, positions = Finding("passes"), [order[-1], order[0]]
+            self.bracket = order[index], failing
             odds = GIVING_UP_ODDS if index else LAST_GIVING_UP_ODDS
             setback = yield from self._attempt(claim, positions, attempt, odds)
             if setback is None or index == 0:
@@ -208,9 +216,11 @@ class Search:
 
         A seed passes if it does so at all positions.
         """
-        error = (1 - CONFIDENCE) / (attempt * (attempt + 1))
+        error = _error_of(attempt)
         passed = failed = 0
         while self._unused:
+            seeds_left = min(_runs_to_prove(passed, failed, error), len(self._unused))
+            self.runs_left = seeds_left * len(positions)
             seeds, self._unused = self._unused, self._unused[1:]
             setback = None
             for position in positions:
@@ -235,6 +245,9 @@ class Search:
     def _locate(self, order: range, wanted: Outcomes, start: int, end: int) -> Steps[int]:
         """Return the index after `start` at which the first seed's outcome changes, or `end`."""
         while end - start > 1:
+            if wanted == PASSED:
+                self.bracket = order[start], order[end] if end < self._count else None
+            self.runs_left = (end - start).bit_length() + _runs_to_prove(0, 0, _error_of(1))
             middle = start + min((end - start) // 2, STRIDE_MAX)
             if (yield Request(order[middle], self._locating[:1])) in wanted:
                 start = middle
@@ -255,3 +268,17 @@ class Search:
             if 2 * max(votes.values()) > len(self._locating):
                 break
         return votes[True] > votes[False]
+
+
+def _error_of(attempt: int) -> float:
+    """Return the probability with which an attempt may be wrong."""
+    return (1 - CONFIDENCE) / (attempt * (attempt + 1))
+
+
+def _runs_to_prove(passed: int, failed: int, error: float) -> int:
+    """Return how many more seeds must pass for an attempt to prove the target rate."""
+
+    def is_enough(more: int) -> bool:
+        return log_likelihood_ratio(passed + more, failed, TARGET_RATE) >= -math.log(error)
+
+    return bisect_left(range(PROOF_RUNS_MAX), True, key=is_enough)

@@ -55,6 +55,20 @@ def limit_table(sweep: LimitSweep) -> LimitTable:
     )
 
 
+def brackets(sweep: LimitSweep) -> str:
+    """Say where the limit of the first open search seems to be, and how many others are open."""
+    questions = [question for question in sweep.questions if not question.has_ended]
+    if not questions:
+        return "done"
+    first, *others = questions
+    passing, failing = (None if at is None else first.values[at] for at in first.search.bracket)
+    text = "trying the ends of the range"
+    if passing is not None:
+        text = f"{sweep.grid.headings[-1]}={passing} seems to pass"
+        text += "" if failing is None else f", but not {failing}"
+    return f"{text}, in the first of {len(questions)} open searches" if others else text
+
+
 def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
     whole = f"the whole range of {name}, from {ends[0]} to {ends[1]}"
     runs = plural(sum(tally.runs for tally in limit.tried), "run")

@@ -6,7 +6,11 @@ from itertools import chain, islice
 
 import pytest
 
+from swimnomad.errors import ConfigError
 from swimnomad.features.ring.quorums import Zone, failing_with_zones, failing_without_zones
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.run import run_scenario
 from tests.features.test_ring import QUICK, loki
 from tests.features.test_updates import BOTH, outcomes, run
 
@@ -22,29 +26,34 @@ ROLLOUT = "rollout: {how: leave, downtime: 2s, pause: 10s}"
         ("observe_period: 40s, unregister_on_shutdown: false", "passed"),
     ],
 )
-def test_rollout_fails_requests_while_several_entries_are_joining(settings, outcome):
-    assert outcomes(run(loki("nodes: 5", settings), ROLLOUT, expect=["ring-quorum"])) == [outcome]
+@BOTH
+def test_rollout_fails_requests_while_several_entries_are_joining(settings, outcome, on):
+    result = run(loki("nodes: 5", settings), ROLLOUT, expect=["ring-quorum"], on=on)
+    assert outcomes(result) == [outcome]
 
 
-def test_rollout_that_waits_for_the_ring_lets_each_entry_join():
+@BOTH
+def test_rollout_that_waits_for_the_ring_lets_each_entry_join(on):
     step = "rollout: {how: leave, ready: ring}"
-    assert run(loki("nodes: 5", "observe_period: 40s"), step, expect=["ring-quorum"]).passed
+    assert run(loki("nodes: 5", "observe_period: 40s"), step, expect=["ring-quorum"], on=on).passed
 
 
 @pytest.mark.parametrize(("replay", "outcome"), [("3s", "passed"), ("30s", "failed")])
-def test_ingester_serves_nothing_while_it_replays_its_log(replay, outcome):
+@BOTH
+def test_ingester_serves_nothing_while_it_replays_its_log(replay, outcome, on):
     cluster = f"{loki('nodes: 5', 'unregister_on_shutdown: false')}, replay-time: {replay}"
-    assert outcomes(run(cluster, ROLLOUT, expect=["ring-quorum"])) == [outcome]
+    assert outcomes(run(cluster, ROLLOUT, expect=["ring-quorum"], on=on)) == [outcome]
 
 
 @pytest.mark.parametrize(
     "shutdown", ["overrides: {zone_awareness_enabled: true, final_sleep: 20s}", "flush-time: 20s"]
 )
-def test_leaving_entry_fails_writes_for_the_time_of_its_shutdown(shutdown):
+@BOTH
+def test_leaving_entry_fails_writes_for_the_time_of_its_shutdown(shutdown, on):
     """Real dskit failed writes for 18.8 s of a shutdown of 20 s."""
     zoned = "" if "overrides" in shutdown else ", overrides: {zone_awareness_enabled: true}"
     cluster = f"product: mimir, zones: {{a: 3, b: 3, c: 3}}, {shutdown}{zoned}"
-    result = run(cluster, "at: 10s, kill: a-1", "after: 90s, leave: b-3")
+    result = run(cluster, "at: 10s, kill: a-1", "after: 90s, leave: b-3", on=on)
     assert result.ring_write_outage_s == pytest.approx(20, abs=2)
     assert result.ring_failed_writes == pytest.approx(1 / 9)
 
@@ -73,10 +82,50 @@ def test_read_through_kafka_needs_one_owner_of_each_partition(down, reads):
     assert (result.ring_failed_writes, result.ring_failed_reads) == (0, reads)
 
 
-def test_life_cycle_is_unknown_on_the_model():
-    result = run(loki(settings="observe_period: 5s"), expect=["ring-quorum"], on="model")
+def test_autoforget_is_unknown_on_the_model():
+    result = run(loki(settings="autoforget_unhealthy: true"), expect=["ring-quorum"], on="model")
     assert outcomes(result) == ["unknown"]
-    assert "does not simulate `observe_period`" in result.checks[0].measured
+    assert "does not simulate `autoforget_unhealthy`" in result.checks[0].measured
+
+
+@BOTH
+@pytest.mark.parametrize(("grace", "seconds"), [("5s", 5), ("1m", 20)])
+def test_rollout_kills_an_ingester_at_the_end_of_its_grace_period(grace, seconds, on):
+    cluster = f"{loki('nodes: 5', 'unregister_on_shutdown: false')}, flush-time: 20s"
+    rollout = f"rollout: {{target: node-2, how: leave, grace: {grace}, downtime: 0s}}"
+    result = run(cluster, "kill: node-1", rollout, on=on)
+    redial = 7.2  # The longest time for which clients back off from the restarted node.
+    assert seconds <= result.ring_write_outage_s < seconds + redial
+
+
+@BOTH
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_batch_that_restarts_together_joins_the_nodes_that_kept_running(seed, on):
+    text = """
+    cluster: {product: mimir, zones: {a: 20, b: 3}, ring: 0, start: converged}
+    steps: [{leave: a}, {after: 2s, restart: a}]
+    expect: [{converged: true, within: 5s}]
+    """
+    assert run_scenario(load_text(text, on), seed, RunOptions(on=on)).passed
+
+
+@BOTH
+@pytest.mark.parametrize(
+    "how", ["how: kill", "how: leave, name: new", "name: new, surge: true, data: empty"]
+)
+def test_rollout_replaces_the_clients_of_a_cluster_with_servers(how, on):
+    cluster = "product: consul, nodes: 8, servers: 3"
+    result = run(
+        cluster, f"rollout: {{target: clients, batch: 2, {how}}}", expect=["converged"], on=on
+    )
+    assert result.passed
+
+
+@pytest.mark.parametrize("argument", ["address: new", "ready: leader"])
+def test_model_rejects_a_rollout_that_it_cannot_simulate(argument):
+    text = f"cluster: {{product: consul, nodes: 5, servers: 3}}\nsteps: [rollout: {{{argument}}}]"
+    with pytest.raises(ConfigError, match="is not supported on model"):
+        load_text(text, "model")
 
 
 def walked_fraction(zones, failing, factor):

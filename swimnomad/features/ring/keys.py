@@ -5,7 +5,6 @@ from typing import Self
 
 import msgspec
 
-from swimnomad.base.prose import listed
 from swimnomad.products.gaps import Gap
 from swimnomad.products.layout import OtherRing
 from swimnomad.products.product import Product
@@ -14,9 +13,6 @@ from swimnomad.scenario.facts.nodes import NodeTable
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ClusterKeys, ScenarioCluster
 from swimnomad.scenario.spec.quantities import Duration, Selection
-
-_LIFE_CYCLE = ("join_after", "observe_period", "final_sleep", "autoforget_unhealthy")
-"""The settings that have an effect only on the exact simulator."""
 
 
 class RingKeys(ClusterKeys, frozen=True):
@@ -53,10 +49,9 @@ class RingKeys(ClusterKeys, frozen=True):
             text = "`zone_awareness_enabled` is on, and the nodes have no zones"
             yield Gap("ring", f"{text}; set `cluster.zones` in place of `nodes`")
         if capabilities(on).is_approximate:
-            times = {"replay-time": self.replay_time, "flush-time": self.flush_time}
-            given = {**{name: values[name] for name in _LIFE_CYCLE}, **times}
-            if names := [f"`{name}`" for name, value in given.items() if value]:
-                yield Gap("ring", f"the {on} does not simulate {listed(names)}; use `--on sim`")
+            if values["autoforget_unhealthy"]:
+                text = f"the {on} does not simulate `autoforget_unhealthy`; use `--on sim`"
+                yield Gap("ring", text)
             if self.other_rings:
                 text = f"the {on} does not simulate `other-rings`; use `--on sim`"
                 yield Gap("traffic", text, only_adds_load=True)

@@ -15,6 +15,7 @@ from swimnomad.protocol.serf.timers import HeartbeatTick
 from swimnomad.protocol.serf.updates import Updates, entry_version
 from swimnomad.scenario.backends.shared.feature_parts import FeaturePart
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.backends.sim.operations import run_until
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.node_settings import NodeSettings
@@ -171,7 +172,10 @@ class RingBackend(SimBackend):
         )
 
     async def _leave(self, names: Sequence[str], deadline: float) -> None:
-        await ability(self, SimRing).entries.shut_down(names, deadline)
+        entries = ability(self, SimRing).entries
+        ingesters = [name for name in names if name in entries.keys]
+        await run_until(min(self.now + entries.start_leaving(ingesters), deadline))
+        entries.end_leaving(ingesters)
         if self.now < deadline:
             await super()._leave([name for name in names if self.host(name).is_running], deadline)
 

@@ -1,64 +1,42 @@
-"""The life cycle of the ring entries of simulated nodes, as dskit's lifecycler drives it.
+"""The ring entries of the nodes of the exact simulator.
 
 A heartbeat has only a timestamp. Its state is the one that its owner had at that time, so a copy of
 the ring lags behind the owner just as a real one does.
-
-Source: grafana/dskit, ring/lifecycler.go, initRing, loop and stopping; grafana/loki v3.7.11,
-pkg/ingester/ingester.go, setupAutoForget.
 """
 
 import math
 import random
 from collections.abc import Callable, Sequence
-from functools import partial
-from typing import Literal
 
 from swimnomad.base.names import Address
-from swimnomad.features.ring.facts import SAMPLE_INTERVAL, IngesterChanged, ReplayAssumed, Ring
-from swimnomad.features.ring.keys import RingKeys, is_selected
-from swimnomad.features.ring.settings import Request, RingSettings, entry_bytes, ring_settings
+from swimnomad.features.ring.entries import Entries, Entry, State
+from swimnomad.features.ring.facts import SAMPLE_INTERVAL
+from swimnomad.features.ring.keys import is_selected
+from swimnomad.features.ring.settings import RingSettings, entry_bytes, ring_settings
 from swimnomad.protocol.serf.inputs import SendUpdate, StartHeartbeats, Update
 from swimnomad.protocol.serf.timers import HeartbeatTick
 from swimnomad.protocol.serf.updates import Updates, entry_version
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK
-from swimnomad.scenario.backends.sim.operations import run_until
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 
-State = Literal["JOINING", "ACTIVE", "LEAVING"]
-JOIN_POLL = 0.05
-"""Seconds between two checks whether a node has joined, and so has a copy of the ring."""
-REDIAL_DELAY, REDIAL_FACTOR, REDIAL_JITTER = 1.0, 1.6, 0.2
-"""The backoff of a gRPC client. Source: grpc/grpc, doc/connection-backoff.md."""
 
-
-class SimEntries:
+class SimEntries(Entries):
     """The entries of a cluster that has not booted any node yet.
 
     Attributes:
         keys: The key of each ingester's entry.
         changes: For each key that was ever not `ACTIVE`, its states with their first timestamps.
-        pending: The number of actions that are scheduled.
     """
 
     def __init__(self, backend: SimBackend) -> None:
-        self._backend, self._world, self._spec = backend, backend.world, backend.spec
-        self._nodes, self._ring_keys = backend.facts.nodes, backend.spec.of(RingKeys)
-        ingesters = backend.spec.definition.ingesters
-        assert ingesters is not None
-        self._ingesters = ingesters
-        self._rng = random.Random(f"{self._world.seed}/ring")
+        rng = random.Random(f"{backend.world.seed}/ring")
+        super().__init__(backend, backend.stream, backend.spec, rng)
+        self._backend, self._world, self._hosts = backend, backend.world, backend.world.hosts
         self.keys: dict[str, int] = {}
         self.changes: dict[int, list[tuple[int, State]]] = {}
-        self.pending = 0
-        self._addresses: dict[str, Address] = {}
-        self._replays: dict[str, float] = {}
-        self._with_tokens: set[str] = set()
-        """The ingesters whose data has a file with their tokens."""
-        self._emptied: set[str] = set()
         self._world.boot_observers.append(self._on_boot)
-        backend.stream.listen(ReplayAssumed, self._on_replay)
 
     def state_of(self, update: Update) -> State:
         """Return the state that a heartbeat has."""
@@ -66,18 +44,23 @@ class SimEntries:
         return next((state for since, state in reversed(changes) if since <= timestamp), "ACTIVE")
 
     def settings_of(self, name: str) -> RingSettings:
-        """Return the settings of a node's latest start."""
         return ring_settings(self._backend.cores.settings_of(name).values)
 
-    def empty_disk(self, name: str) -> None:
-        """Note that a node is about to restart without its data."""
-        self._with_tokens.discard(name)
-        self._emptied.add(name)
+    def forget_unhealthy(self, host: Host, unhealthy: Sequence[int], listed: int) -> None:
+        """Let an ingester remove some entries, if its loop for that runs in the present second.
 
-    # --- starting ---------------------------------------------------------------------------------
-
-    def _on_replay(self, event: ReplayAssumed) -> None:
-        self._replays |= dict.fromkeys(event.nodes, event.seconds)
+        Source: grafana/loki v3.7.11, pkg/ingester/ingester.go, setupAutoForget.
+        """
+        name, now = host.name, host.clock_time
+        if name not in self.keys or not (entry := _updates(host).heartbeats):
+            return
+        is_due = host.due(HeartbeatTick()) - self._world.now <= SAMPLE_INTERVAL
+        # It does not if it seems to be partitioned from all others.
+        is_isolated = entry.key in unhealthy or len(unhealthy) == listed - 1
+        if is_due and not is_isolated and self.settings_of(name).autoforget_unhealthy:
+            size = entry_bytes(self._name_length(name), 0)
+            for key in unhealthy:
+                host.give(SendUpdate(Update(key, entry_version(now, has_left=True), size)))
 
     def _on_boot(self, host: Host) -> None:
         name, spec, world = host.name, self._spec, self._world
@@ -90,18 +73,16 @@ class SimEntries:
         if not is_selected(spec, self._ring_keys.ring, self._nodes, name):
             self._join_other_ring(host, key, was_running=was_running)
             return
-        self.keys[name], settings = key, self.settings_of(name)
+        self.keys[name] = key
         if was_running:
-            self._start_heartbeats(host, settings, self._rng.random() * settings.heartbeat_period)
-            return
-        has_log = host.boots > 1 and name not in self._emptied
-        self._emptied.discard(name)
-        replay = max(self._ring_keys.replay_time, self._replays.pop(name, 0.0)) * has_log
-        self._set_serving(name, ())
-        self._after(replay, host, partial(self._register, host, settings, world.now))
+            settings = self.settings_of(name)
+            self._send_heartbeats(name, settings, self._rng.random() * settings.heartbeat_period)
+            self.note_registered(name)
+        else:
+            self.start_up(name)
 
     def _join_other_ring(self, host: Host, key: int, *, was_running: bool) -> None:
-        length = self._name_length(host)
+        length = self._name_length(host.name)
         for target, ring in self._ring_keys.other_rings.items():
             if is_selected(self._spec, (target,), self._nodes, host.name):
                 sizes = entry_bytes(length, ring.num_tokens), entry_bytes(length, 0)
@@ -109,108 +90,49 @@ class SimEntries:
                 host.give(StartHeartbeats(key, *sizes, ring.heartbeat_period, delay))
                 return
 
-    def _register(self, host: Host, settings: RingSettings, booted: float) -> None:
-        """Continue with the entry that the node finds in its copy of the ring, or add one."""
-        name, cluster, now = host.name, self._backend.cluster, self._world.now
-        if name in cluster.unjoined and now < booted + cluster.join_retry:
-            self._after(JOIN_POLL, host, partial(self._register, host, settings, booted))
-            return
-        found = _updates(host).held.get(self.keys[name])
-        state = self.state_of(found) if found and not found.version & 1 else None
-        is_same_address = self._addresses.get(name) == host.address
-        redial = self._redial_time(now - self._nodes.ended.get(name, now)) * is_same_address
-        self._after(redial, host, partial(self._set_serving, name, None))
-        if state == "ACTIVE" and is_same_address:  # dskit finds nothing to change.
-            self._start_heartbeats(host, settings, settings.heartbeat_period)
-        elif state in ("ACTIVE", "LEAVING") or (state is None and name in self._with_tokens):
-            self._enter(host, settings, "ACTIVE")
-        else:
-            first: State = "JOINING" if settings.observe_period else "ACTIVE"
-            self._after(settings.join_after, host, partial(self._enter, host, settings, first))
+    def _name_length(self, name: str) -> int:
+        return self._spec.name_length or len(name)
 
-    def _redial_time(self, downtime: float) -> float:
-        """Return for how long the last client still backs off from a node that has returned."""
-        delay = min(REDIAL_DELAY + (REDIAL_FACTOR - 1) * downtime, self._ingesters.redial_time)
-        return delay * self._rng.uniform(0.5, 1 + REDIAL_JITTER)
+    def _schedule(self, time: float, action: Callable[[], None]) -> None:
+        self._world.schedule.at(time, action)
 
-    def _enter(self, host: Host, settings: RingSettings, state: State) -> None:
-        self._start_heartbeats(host, settings, settings.heartbeat_period)
-        self._write(host, state)
-        if state == "JOINING":
-            self._after(settings.observe_period, host, partial(self._write, host, "ACTIVE"))
+    def _process_of(self, name: str) -> int | None:
+        host = self._hosts[name]
+        return host.boots if host.is_running else None
 
-    def _start_heartbeats(self, host: Host, settings: RingSettings, delay: float) -> None:
-        name, length = host.name, self._name_length(host)
+    def _is_paused(self, name: str) -> bool:
+        return self._hosts[name].is_paused
+
+    def _is_joining(self, name: str, since: float) -> bool:
+        cluster = self._backend.cluster
+        return name in cluster.unjoined and self._world.now < since + cluster.join_retry
+
+    def _address_of(self, name: str) -> Address:
+        return self._hosts[name].address
+
+    def _time_of(self, name: str) -> float:
+        return self._hosts[name].clock_time
+
+    def _own_entry(self, name: str) -> Entry | None:
+        if (held := _updates(self._hosts[name]).held.get(self.keys[name])) is None:
+            return None
+        return Entry(held.version // 2, None if held.version & 1 else self.state_of(held))
+
+    def _has_heartbeats(self, name: str) -> bool:
+        return _updates(self._hosts[name]).heartbeats is not None
+
+    def _send_heartbeats(self, name: str, settings: RingSettings, delay: float) -> None:
+        length, period = self._name_length(name), settings.heartbeat_period
         sizes = entry_bytes(length, settings.num_tokens), settings.tombstone_bytes(length)
-        host.give(StartHeartbeats(self.keys[name], *sizes, settings.heartbeat_period, delay))
-        self._addresses[name] = host.address
-        if settings.tokens_file_path:
-            self._with_tokens.add(name)
+        self._hosts[name].give(StartHeartbeats(self.keys[name], *sizes, period, delay))
 
-    def _write(self, host: Host, state: State) -> None:
-        """Gossip a new state, in a later second than the entry's previous change."""
-        updates, now = _updates(host), host.clock_time
-        if (entry := updates.heartbeats) is None:
-            return
-        if (held := updates.held.get(entry.key)) and held.version >= entry_version(now):
-            self._after(math.floor(now) + 1.001 - now, host, partial(self._write, host, state))
-            return
+    def _send_state(self, name: str, state: State) -> None:
+        host = self._hosts[name]
+        entry, now = _updates(host).heartbeats, host.clock_time
+        assert entry is not None
         if state != "ACTIVE" or entry.key in self.changes:
             self.changes.setdefault(entry.key, []).append((math.floor(now), state))
         host.give(SendUpdate(Update(entry.key, entry_version(now), entry.size)))
-
-    # --- stopping ---------------------------------------------------------------------------------
-
-    async def shut_down(self, names: Sequence[str], deadline: float) -> None:
-        """Keep the ingesters among some nodes `LEAVING` until they may leave the pool."""
-        hosts = [self._world.hosts[name] for name in names if name in self.keys]
-        waits = [
-            self._ring_keys.flush_time + self.settings_of(one.name).final_sleep for one in hosts
-        ]
-        is_read = self._ingesters.are_read_while_leaving
-        for host in hosts:
-            held = _updates(host).held.get(self.keys[host.name])
-            if held and host.name not in self._backend.facts.of(Ring).serves:
-                self._set_serving(host.name, ("reads",) if is_read else ())
-            if held and self.state_of(held) == "ACTIVE":
-                self._write(host, "LEAVING")
-        await run_until(min(self._world.now + max(waits, default=0.0), deadline))
-        for host in hosts:
-            self._set_serving(host.name, None)
-
-    def forget_unhealthy(self, host: Host, unhealthy: Sequence[int], listed: int) -> None:
-        """Let an ingester remove some entries, if its loop for that runs in the present second."""
-        name, now = host.name, host.clock_time
-        if name not in self.keys or not (entry := _updates(host).heartbeats):
-            return
-        is_due = host.due(HeartbeatTick()) - self._world.now <= SAMPLE_INTERVAL
-        # It does not if it seems to be partitioned from all others.
-        is_isolated = entry.key in unhealthy or len(unhealthy) == listed - 1
-        if is_due and not is_isolated and self.settings_of(name).autoforget_unhealthy:
-            size = entry_bytes(self._name_length(host), 0)
-            for key in unhealthy:
-                host.give(SendUpdate(Update(key, entry_version(now, has_left=True), size)))
-
-    # --- helpers ----------------------------------------------------------------------------------
-
-    def _name_length(self, host: Host) -> int:
-        return self._spec.name_length or len(host.name)
-
-    def _set_serving(self, name: str, requests: tuple[Request, ...] | None) -> None:
-        self._backend.stream.emit(IngesterChanged(self._world.now, name, requests))
-
-    def _after(self, seconds: float, host: Host, action: Callable[[], None]) -> None:
-        """Schedule an action of a node's present process."""
-        self.pending += 1
-        self._world.schedule.at(self._world.now + seconds, self._act, host, host.boots, action)
-
-    def _act(self, host: Host, boot: int, action: Callable[[], None]) -> None:
-        self.pending -= 1
-        if host.is_running and host.boots == boot:
-            if host.is_paused:
-                self._after(JOIN_POLL * 10, host, action)
-            else:
-                action()
 
 
 def _updates(host: Host) -> Updates:

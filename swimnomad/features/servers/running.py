@@ -123,7 +123,14 @@ class ServerRollout(RolloutDriver):
 
     _is_writing = False
 
+    @property
+    def _has_raft(self) -> bool:
+        return runs_raft(self._run.cluster, self._backend.name)
+
     async def roll_out(self, names: Sequence[str]) -> None:
+        if not self._has_raft:
+            await super().roll_out(names)
+            return
         position = await self._start_writing()
         try:
             await super().roll_out(names)
@@ -146,8 +153,9 @@ class ServerRollout(RolloutDriver):
         return all(view.leader for view in views.values())
 
     async def _has_recovered(self) -> bool:
-        if not await super()._has_recovered():
-            return False
+        has_converged = await super()._has_recovered()
+        if not (has_converged and self._has_raft):
+            return has_converged
         servers = self._facts.nodes.running_servers
         views = await ability(self._backend, RaftAccess).raft_views(servers)
         are_led = (view.leader and set(view.voters) == set(servers) for view in views.values())

@@ -4,9 +4,9 @@ Nodes with different labels are in different clusters.
 """
 
 import math
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import reduce
-from itertools import count, islice
+from itertools import chain, count, filterfalse, islice
 from operator import or_
 from typing import NamedTuple
 
@@ -313,10 +313,22 @@ class NodeTable:
         labels = self.labels
         return len({labels.get(name, "") for name in names}) if labels else min(len(names), 1)
 
-    def running_with(self, name: str, limit: int | None = None) -> list[str]:
-        """Return the first running nodes in the same cluster as a node, which may be among them."""
+    def running_with(self, name: str) -> list[str]:
+        """Return the running nodes in the same cluster as a node, which may be among them."""
+        return list(self._running_with(name))
+
+    def seeds_for(self, name: str, limit: int, started_by: float) -> list[str]:
+        """Return the first of those nodes. The ones that started after `started_by` come last."""
+
+        def is_new(peer: str) -> bool:
+            return self.started.get(peer, -math.inf) > started_by
+
+        established = filterfalse(is_new, self._running_with(name))
+        return list(islice(chain(established, filter(is_new, self._running_with(name))), limit))
+
+    def _running_with(self, name: str) -> Iterator[str]:
         running = (one for one, life in self.lives.items() if life == "running")
-        return list(islice((one for one in running if not self.is_apart(one, name)), limit))
+        return (one for one in running if not self.is_apart(one, name))
 
     def hit_by(self, step: OfStep) -> list[str]:
         """Return the nodes that `of STEP` or `not of STEP` selects; none before the step."""

@@ -85,7 +85,10 @@ class _Count:
             self._by_id[step.id] = size if args.subjects else self._current
             for rounds in args.inner_rounds(size):
                 inner_batch = batch if rounds.batch is None else rounds.batch
-                self.add(args.inner_steps, times * rounds.times, inner_batch)
+                if args.inner_steps:
+                    self.add(args.inner_steps, times * rounds.times, inner_batch)
+                elif times * rounds.times:  # A rollout acts on each batch itself.
+                    self._add_step(args, times * rounds.times, inner_batch)
             if times and not args.RUNS_STEPS:
                 count = times * args.injections(self._scenario.duration) * args.rounds
                 self._add_step(args, count, args.nodes_per_round(size))

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from swimnomad.scenario.backends.shared.feature_parts import backend_for
 from swimnomad.scenario.launching.building import DEFAULTS, Launcher, RunOptions, build_run
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.playing import Player
@@ -16,7 +17,7 @@ def modelled_run(
 ) -> Run[ModelBackend]:
     """Build a run on `model`. Pass its coroutines to `ModelBackend.tasks.run`."""
     # Validation has refused the steps that would call the methods which it lacks.
-    make_backend = partial(ModelBackend, scenario, seed=seed)  # type: ignore[abstract]
+    make_backend = partial(backend_for(ModelBackend, scenario.cluster), scenario, seed=seed)  # type: ignore[type-abstract]
     return build_run(scenario, seed, options, make_backend)
 
 

@@ -12,7 +12,8 @@ from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.scenario import Scenario
-lazy from swimnomad.scenario.backends.sim.backend import SimBackend, backend_for
+lazy from swimnomad.scenario.backends.shared.feature_parts import backend_for
+lazy from swimnomad.scenario.backends.sim.backend import SimBackend
 lazy from swimnomad.scenario.running.isolation import isolated
 lazy from swimnomad.scenario.running.repeatability import USUAL_CAUSES, Trace, repeat_check
 
@@ -29,7 +30,7 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
     """Build a run on `sim`. Pass its coroutines to `SimBackend.complete`."""
     report = options.on_unwritten
     make_backend = partial(
-        backend_for(scenario.cluster),
+        backend_for(SimBackend, scenario.cluster),
         seed=seed,
         features=scenario.cluster.features,
         journal_path=options.journal_path,

@@ -84,10 +84,7 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
         return self.wait
 
     def inner_rounds(self, nodes: int) -> Iterator[InnerRounds]:
-        size = max(self.batch, 1)
-        full, rest = divmod(nodes, size)
-        yield InnerRounds(full, min(size, nodes))
-        yield InnerRounds(min(rest, 1), rest)
+        return rounds_in_batches(nodes, self.batch)
 
     @property
     def batch_steps(self) -> tuple[TimedStep, ...]:
@@ -155,3 +152,11 @@ def _for_batch[Part](part: Part) -> Part:
 
     changed: Part = with_targets(part, lambda target: (change(target),), change)
     return changed
+
+
+def rounds_in_batches(nodes: int, batch: int) -> Iterator[InnerRounds]:
+    """Yield the full batches into which some nodes are divided, and then the rest."""
+    size = max(batch, 1)
+    full, rest = divmod(nodes, size)
+    yield InnerRounds(full, min(size, nodes))
+    yield InnerRounds(min(rest, 1), rest)

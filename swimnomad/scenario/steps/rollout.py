@@ -4,15 +4,16 @@ A rollout runs as plain steps, so checks, records and journals need not know it.
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Targets
 from swimnomad.scenario.steps.base.backend import GracePeriods
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, all_steps
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, InnerRounds, StepKind, all_steps
 from swimnomad.scenario.steps.base.survey import Survey
+from swimnomad.scenario.steps.loops import rounds_in_batches
 
 RESTART_SECONDS = 15.0
 """Typical simulated time for a batch, besides its pauses."""
@@ -78,6 +79,17 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     @property
     def replaces_nodes(self) -> bool:
         return self.name == "new"
+
+    @property
+    def stops_processes(self) -> bool:
+        return True
+
+    @property
+    def starts_processes(self) -> bool:
+        return True
+
+    def inner_rounds(self, nodes: int) -> Iterator[InnerRounds]:
+        return rounds_in_batches(nodes, self.batch)
 
     def usual_length(self, nodes: int) -> float:
         each = RESTART_SECONDS + self.downtime + self.ready_after + self.pause

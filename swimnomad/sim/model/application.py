@@ -9,7 +9,7 @@ import numpy as np
 from swimnomad.sim.model.arrays import Ints, where
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.loops import kinds, layout
-from swimnomad.sim.model.loops.holdings import update_of
+from swimnomad.sim.model.loops.holdings import holding, update_of
 from swimnomad.sim.model.loops.updates import schedule_tick
 
 
@@ -98,7 +98,7 @@ class ModelApplication:
 
     def converge_ring(self, rng: np.random.Generator) -> None:
         """Start the ring of a pool that has long been running, with its last heartbeats."""
-        tables, state, settings, pool = self._tables, self._state, self._settings, self._tables.pool
+        tables, state, settings = self._tables, self._state, self._settings
         if not (count := len(self._ring_keys)):
             return
         order, phases = (
@@ -114,8 +114,23 @@ class ModelApplication:
         tables["newest"][keys] = tables.held[: state.count, keys] = values
         tables["carriers"]["held_bytes"][: state.count] = count * settings.entry_bytes
         for place, phase in zip(order.tolist(), phases.tolist(), strict=True):
-            schedule_tick(pool, self._ring_members[place], kinds.HEARTBEAT, phase)
-            tables.reserve_events()
+            self.start_heartbeats(self._ring_members[place], phase)
+
+    def start_heartbeats(self, member: int, delay: float) -> None:
+        """Make a member of the ring gossip its entry after a delay, and then in each period."""
+        self._tables.pool.carriers[member].has_heartbeats = True
+        schedule_tick(self._tables.pool, member, kinds.HEARTBEAT, self._state.now + delay)
+        self._tables.reserve_events()
+
+    def send_entry(self, member: int, state: int) -> None:
+        """Make a member gossip its entry with a state, which its later heartbeats also have."""
+        self._tables.pool.carriers[member].ring_state = state
+        self._cluster.command(kinds.SEND_ENTRY, [member])
+
+    def own_entry(self, member: int) -> int:
+        """Return the value that a member of the ring holds for its own entry, or 0."""
+        pool = self._tables.pool
+        return pool.held[holding(pool, member, pool.carriers[member].ring_key)]
 
     def ring_entries(self, observers: Ints) -> tuple[Ints, Ints]:
         """Return the members of the ring, and the value that each observer holds for each."""
@@ -124,9 +139,14 @@ class ModelApplication:
             held = held[:, self._ring_keys]
         return np.array(self._ring_members, int), held[observers]
 
-    def time_of(self, value: int) -> float:
-        """Return when the update with a value was sent."""
-        return update_of(self._tables.pool, value).time
+    def update_of(self, value: int) -> layout.Update:
+        """Return the update with a value."""
+        return update_of(self._tables.pool, value)
+
+    def states_of(self, values: Ints) -> Ints:
+        """Return the states of the ring entries with some values."""
+        states: Ints = self._tables["updates"]["state"][values >> 1]
+        return states
 
     def first_value_from(self, time: float) -> int:
         """Return a value that only the updates from this time on reach."""

@@ -24,7 +24,7 @@ ANSWERS = {
     ids=lambda file: file.stem,
 )
 def test_example_is_valid(file) -> None:
-    assert load_scenario(file, "sim" if file.stem == "zone-rollout" else "model").description
+    assert load_scenario(file, "model").description
 
 
 @pytest.mark.long

@@ -175,10 +175,10 @@ def test_flapping_nodes_are_listed_individually():
 
 def test_nodes_restarted_together_do_not_flap_on_stale_leave_messages():
     text = """
-cluster: {nodes: 12, profile: lan}
+cluster: {nodes: 6, profile: lan}
 steps:
-  - {after: converged, leave: [node-1, node-2]}
-  - {after: 15s, restart: [node-1, node-2]}
+  - {after: converged, leave: [node-1, node-2, node-3, node-4], id: gone}
+  - {after: 15s, restart: of gone}
 expect: [{converged: , within: 60s}]
 """
     results = [run_scenario(load_text(text), seed, NO_JOURNAL) for seed in range(1, 6)]

@@ -1,5 +1,6 @@
 """The `model` backend: the processes of a modelled cluster, and its clock."""
 
+import math
 import random
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
@@ -50,7 +51,7 @@ class ModelBackend(Backend):
 
     def __init__(self, scenario: Scenario, stream: EventStream, seed: int) -> None:
         self.spec = spec = scenario.cluster
-        self.stream, self._settle = stream, scenario.settle
+        self.stream, self.seed, self._settle = stream, seed, scenario.settle
         storm, has_serf = storm_of(scenario), spec.definition.serf
         self.nodes = nodes = NodeArrays(stream, storm.nodes)
         self._places = ModelPlaces(scenario.network, spec.node_places, storm.nodes)
@@ -74,6 +75,7 @@ class ModelBackend(Backend):
         self.observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
         self._links = ModelLinks(cluster.network, nodes)
         self._leaves = LeaveWaits(cluster)
+        self._graces: dict[str, float] = {}
         self._requests = ModelRequests(cluster, nodes, self.wait_until)
         self._configs: list[tuple[Mapping[str, object], SerfConfig]] = []
         """The configuration for each combination of settings that a node has had."""
@@ -121,8 +123,9 @@ class ModelBackend(Backend):
             self._rejoins.open(self.phases)
         for part in self._feature_parts:
             await part.open()
-        for member in range(len(self.nodes.names) if self._starts_empty else 0):
-            self.cluster.start(member, [0] if member else [])
+        names = list(self.nodes.names) if self._starts_empty else []
+        for member, name in enumerate(names):
+            self._boot(name, names[:1] if member else [])
             await self.wait_until(self.now + BOOT_SPACING)
 
     async def close(self) -> None:
@@ -181,8 +184,11 @@ class ModelBackend(Backend):
     ) -> None:
         """Boot a new node."""
         self._tune([name], settings)
-        self.cluster.start(self.nodes.number_of(name), self._numbers(join))
+        self._boot(name, join)
         self.observer.update()
+
+    def _boot(self, name: str, join: Sequence[str], snapshot: int = layout.NO_SNAPSHOT) -> None:
+        self.cluster.start(self.nodes.number_of(name), self._numbers(join), snapshot)
 
     def _tune(self, names: Sequence[str], settings: NodeSettings) -> None:
         config = next((its for values, its in self._configs if values == settings.values), None)
@@ -209,30 +215,41 @@ class ModelBackend(Backend):
         has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
         rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
         snapshot = layout.FULL_SNAPSHOT if rejoins else layout.CLOCK_ONLY
-        self.cluster.tables["carriers"]["keeps_entry"][member] = not has_left
-        self.cluster.start(
-            member, self._numbers(join), snapshot if same_data else layout.NO_SNAPSHOT
-        )
+        self._boot(name, join, snapshot if same_data else layout.NO_SNAPSHOT)
         self.observer.update()
+
+    def limit_leave(self, name: str, seconds: float) -> None:
+        """Implement `GracePeriods`."""
+        self._graces[name] = seconds
 
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
-        members = self._numbers(names)
-        limit = self.now + OPERATION_TIMEOUT * self.spec.scale
+        deadline = self.now + min((self._graces.pop(name, math.inf) for name in names), default=0)
+        try:
+            await self._leave(names, deadline)
+        except OperationError:
+            self._stop(names)  # A real agent exits even if its leave times out.
+            raise
+        self._stop(names)
+
+    async def _leave(self, names: Sequence[str], deadline: float) -> None:
+        """Wait until the nodes have left, but not beyond `deadline`."""
+        members, timeout = self._numbers(names), self.now + OPERATION_TIMEOUT * self.spec.scale
         self.cluster.leave(members)
         self.observer.update()
-        has_left = [await self._leaves.wait_for(member, limit) for member in members]
-        self.cluster.kill(members)
-        self.observer.update()
-        if not all(has_left):
+        has_left = [await self._leaves.wait_for(one, min(timeout, deadline)) for one in members]
+        if not all(has_left) and timeout < deadline:
             text = (
                 f"leave at {names[has_left.index(False)]} timed out after {OPERATION_TIMEOUT:g} s"
             )
             raise OperationError(text, may_have_happened=True)
 
-    async def kill(self, name: str) -> None:
-        self.cluster.kill(self._numbers([name]))
+    def _stop(self, names: Sequence[str]) -> None:
+        self.cluster.kill(self._numbers(names))
         self.observer.update()
+
+    async def kill(self, name: str) -> None:
+        self._stop([name])
 
     async def pause(self, name: str) -> None:
         self.cluster.pause(self._numbers([name]))

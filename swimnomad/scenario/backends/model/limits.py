@@ -23,6 +23,7 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LossStep
+from swimnomad.scenario.steps.rollout import RolloutStep
 from swimnomad.sim.model_limits import check_settings
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
@@ -117,6 +118,8 @@ def _steps(cluster: ScenarioCluster, steps: Sequence[TimedStep], above: str) -> 
         yield from _latency(step.args.sampled_delay, f"{key}.{step.word}.delay")
         if isinstance(step.args, BootStep):
             yield from _boot(cluster, step.args, f"{key}.{step.word}")
+        elif isinstance(step.args, RolloutStep):
+            yield from _rollout(step.args, f"{key}.rollout")
         elif isinstance(step.args, LossStep) and step.args.burst:
             yield Problem(f"{key}.loss.burst", f"{NOT_POSSIBLE}, where losses are independent")
 
@@ -125,6 +128,13 @@ def _boot(cluster: ScenarioCluster, args: BootStep, key: str) -> Problems:
     known = (*BOOT_KEYS, "address") if args.replaces_nodes else BOOT_KEYS
     yield from _other_keys(args, type(args)(args.target), key, known)
     yield from _node_settings(cluster, args.overrides, f"{key}.overrides")
+
+
+def _rollout(args: RolloutStep, key: str) -> Problems:
+    if args.address == "new" and not args.replaces_nodes:
+        yield Problem(f"{key}.address", f"new is {NOT_POSSIBLE} without `name: new`")
+    if args.ready in ("leader", "voter"):
+        yield Problem(f"{key}.ready", f"{args.ready} is {NOT_POSSIBLE}, which has no Raft")
 
 
 def _node_settings(cluster: ScenarioCluster, overrides: Mapping[str, object], key: str) -> Problems:

@@ -57,7 +57,7 @@ def name_samples(scenario: Scenario) -> NameSamples:
         selected = (_selected(one, members, regions, places) for one in step.subjects)
         if step.new_tags is not None:
             changed_tags |= dict.fromkeys(chain.from_iterable(selected), step.new_tags)
-        elif step.DISTURBS and not step.ADDS_NODES:
+        elif (step.DISTURBS or step.stops_processes) and not step.ADDS_NODES:
             names = list(chain.from_iterable(selected))
             departing += names
             for name in names:

@@ -61,3 +61,9 @@ class FeatureParts:
         if kind not in self._parts:
             self._parts[kind] = kind(self._backend)
         return self._parts[kind]
+
+
+def backend_for[B: Backend](base: type[B], cluster: ScenarioCluster) -> type[B]:
+    """Return the subclass with which a feature replaces a backend, or else that backend."""
+    kinds = [base, *declared(base, capabilities(base.name).feature_module, cluster.features)]
+    return next(kind for kind in reversed(kinds) if kind.is_needed(cluster))

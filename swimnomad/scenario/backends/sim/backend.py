@@ -35,7 +35,6 @@ from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, List
 from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.features import declared
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.spec.node_settings import NodeSettings
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
@@ -74,11 +73,6 @@ class SimBackend(Backend):
     """
 
     name = "sim"
-
-    @classmethod
-    def is_needed(cls, cluster: ScenarioCluster) -> bool:
-        """Return whether a cluster that uses the feature of a subclass needs that subclass."""
-        return True
 
     def __init__(
         self,
@@ -560,9 +554,3 @@ class SimBackend(Backend):
         if core is None:
             raise UsageError(f"{name} has no running member")
         return core
-
-
-def backend_for(cluster: ScenarioCluster) -> type[SimBackend]:
-    """Return the class that simulates the nodes of a cluster."""
-    kinds: list[type[SimBackend]] = [SimBackend, *declared(SimBackend, "on_sim", cluster.features)]
-    return next(kind for kind in reversed(kinds) if kind.is_needed(cluster))

@@ -108,6 +108,11 @@ class Backend(Protocol):
         """Update what depends on the age of observations, and raise a program's failure."""
         return
 
+    @classmethod
+    def is_needed(cls, cluster: ScenarioCluster) -> bool:
+        """Return whether a cluster that uses the feature of a subclass needs that subclass."""
+        return True
+
     def ability(self, kind: type) -> object:
         """Return what implements an optional protocol: the backend, or the part of a feature."""
         return self

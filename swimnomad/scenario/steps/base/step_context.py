@@ -33,6 +33,9 @@ lazy from swimnomad.scenario.spec.limits import exceeded_limit
 
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
+JOIN_SECONDS = 1.0
+"""The time after its start in which a node may not have joined yet. A node whose seeds are all like
+that, as in a batch that restarts together, would learn of none of the others."""
 """Maximum number of running nodes that a started or restarted node joins."""
 NONE_RUNNING = "no node of its target was running"
 """A reason for `StepContext.note_no_effect`."""
@@ -176,7 +179,7 @@ class StepContext:
 
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""
-        return self.facts.nodes.running_with(name, JOIN_SEEDS_MAX)
+        return self.facts.nodes.seeds_for(name, JOIN_SEEDS_MAX, self.backend.now - JOIN_SECONDS)
 
     def check_limits(self, added: int, server_regions: Sequence[str]) -> None:
         """Raise `UsageError` if further nodes would exceed a limit; see `exceeded_limit`."""

@@ -40,6 +40,7 @@ from swimnomad.sim.model.loops.kinds import (
     RESUME,
     RETUNE,
     REVISIT,
+    SEND_ENTRY,
     SEND_EVENT,
     SEND_UPDATE,
     START,
@@ -363,6 +364,8 @@ def handle_command(pool: Pool, event: Event) -> None:
         serf.send_user_event(pool, member, event.target, event.value)
     elif kind == SEND_UPDATE:
         send_update(pool, member, event.target, event.value)
+    elif kind == SEND_ENTRY:
+        updates.send_entry(pool, member, pool.settings.entry_bytes, False)
     elif kind == OPEN_UPDATES:  # The slot looks like that of a user event, and is never freed.
         pool.state.update_slot = serf.take_empty_slot(pool, NO_MEMBER)
         pool.subjects[pool.state.update_slot].size = 1

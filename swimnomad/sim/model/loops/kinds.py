@@ -19,10 +19,10 @@ OWN_GOSSIP_TICK, OWN_PROBE_TICK, PRUNE_DUE, WORK = range(26, 30)
 
 # Commands of the caller, and events of the model itself.
 START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(30, 39)
-OPEN_UPDATES, SEND_UPDATE, STARVE, FEED, RETUNE = range(39, 44)
+OPEN_UPDATES, SEND_UPDATE, SEND_ENTRY, STARVE, FEED, RETUNE = range(39, 45)
 
 # The commands that are requests to a member's process.
-JOIN, ANNOUNCE_JOIN, FORCE_LEAVE, SET_TAGS = range(44, 48)
+JOIN, ANNOUNCE_JOIN, FORCE_LEAVE, SET_TAGS = range(45, 49)
 
 
 @loop

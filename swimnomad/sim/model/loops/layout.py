@@ -376,6 +376,8 @@ class Update(Struct):
     size: Int32
     stream: Int32
     """The stream for which its deliveries are counted; `NO_STREAM` for a ring entry."""
+    state: Int8
+    """The `ring_state` that the owner of a ring entry had."""
 
 
 @struct
@@ -400,8 +402,10 @@ class Carrier(Struct):
     heir: Int32
     """The later member that has taken over its address, or 0."""
     is_seed: bool
-    keeps_entry: bool
-    """Whether its process has started after a crash, and so need not rewrite its ring entry."""
+    has_heartbeats: bool
+    """Whether its process gossips its ring entry."""
+    ring_state: Int8
+    """The state of that entry, which only the caller interprets."""
     was_answered: bool
     """Whether a push/pull that it has been asked to run has succeeded."""
 

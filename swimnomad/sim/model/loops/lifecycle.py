@@ -6,7 +6,6 @@ Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departur
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
 from swimnomad.sim.model.loops.holdings import forget_updates
 from swimnomad.sim.model.loops.kinds import (
-    HEARTBEAT,
     LEAVE_INTENT,
     LEAVE_STEP,
     MESSAGE_TYPES,
@@ -138,12 +137,9 @@ def start_own_ticks(pool: Pool, member: int) -> None:
 
 @loop
 def start_application(pool: Pool, member: int) -> None:
-    """Start the heartbeats and the rejoins of a new process, which misses no earlier update."""
+    """Start the rejoins of a new process, which misses no earlier update."""
     settings, now = pool.settings, pool.state.now
     pool.carriers[member].last_unexpected = 2 * pool.state.update_count + 1
-    if settings.heartbeat_period > 0:
-        delay = settings.heartbeat_period if pool.carriers[member].keeps_entry else 0.0
-        schedule_tick(pool, member, HEARTBEAT, now + delay)
     if settings.rejoin_interval > 0:
         due = now + random_fraction(pool) * settings.rejoin_interval
         schedule_tick(pool, member, REJOIN_SEEDS, due)
@@ -224,7 +220,7 @@ def advance_leave(pool: Pool, member: int, phase: int) -> None:
     slot, wait = track(pool, member), tuning.leave_propagate_delay
     its.leave_phase += 1
     if its.leave_phase == SENDING_INTENT:
-        if settings.heartbeat_period > 0:
+        if pool.carriers[member].has_heartbeats:
             leave_ring(pool, member)
         ltime = its.clock
         apply_leave(pool, member, slot, ltime, False)
@@ -255,7 +251,7 @@ def stop(pool: Pool, member: int) -> None:
     state, its = pool.state, pool.members[member]
     track(pool, member)
     pool.peers[member].life, pool.alarms[member].time = STOPPED, NEVER
-    pool.carriers[member].stopped = state.now
+    pool.carriers[member].stopped, pool.carriers[member].has_heartbeats = state.now, False
     state.live -= 1
     for slot in range(state.slots_end):
         subject = pool.subjects[slot]

@@ -9,10 +9,8 @@ from swimnomad.sim.model.loops.kinds import HEARTBEAT, USER_EVENT
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
     NEVER,
-    NO_KEY,
     NO_SLOT,
     NO_STREAM,
-    NOT_LEAVING,
     STOPPED,
     SUSPECT,
     Event,
@@ -125,11 +123,19 @@ def share_updates(pool: Pool, sender: int, member: int) -> None:
 @loop
 def send_heartbeat(pool: Pool, member: int, due: float) -> None:
     """Send a member's ring entry with a new timestamp, and schedule its next heartbeat."""
-    key, settings, now = pool.carriers[member].ring_key, pool.settings, pool.state.now
-    if key == NO_KEY or pool.members[member].leave_phase != NOT_LEAVING:
-        return
-    send_update(pool, member, add_update(pool, key, settings.entry_bytes, NO_STREAM, False))
-    schedule_tick(pool, member, HEARTBEAT, due + next_tick(now - due, settings.heartbeat_period))
+    if pool.carriers[member].has_heartbeats:
+        send_entry(pool, member, pool.settings.entry_bytes, False)
+        wait = next_tick(pool.state.now - due, pool.settings.heartbeat_period)
+        schedule_tick(pool, member, HEARTBEAT, due + wait)
+
+
+@loop
+def send_entry(pool: Pool, member: int, size: int, is_tombstone: bool) -> None:
+    """Send a member's ring entry with its present state."""
+    carrier = pool.carriers[member]
+    value = add_update(pool, carrier.ring_key, size, NO_STREAM, is_tombstone)
+    update_of(pool, value).state = carrier.ring_state
+    send_update(pool, member, value)
 
 
 @loop
@@ -147,7 +153,7 @@ def schedule_tick(pool: Pool, member: int, kind: int, due: float) -> None:
 @loop
 def leave_ring(pool: Pool, member: int) -> None:
     """End a member's heartbeats with a last one, or with a tombstone if it unregisters."""
-    key, tombstone = pool.carriers[member].ring_key, pool.settings.tombstone_bytes
-    if key != NO_KEY:
-        size = tombstone if tombstone > 0 else pool.settings.entry_bytes
-        send_update(pool, member, add_update(pool, key, size, NO_STREAM, tombstone > 0))
+    tombstone = pool.settings.tombstone_bytes
+    pool.carriers[member].has_heartbeats = False
+    size = tombstone if tombstone > 0 else pool.settings.entry_bytes
+    send_entry(pool, member, size, tombstone > 0)

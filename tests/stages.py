@@ -10,11 +10,15 @@ import pytest
 from tests.needs import needs_of
 
 STAGE_PATHS = {
-    # The protocol, the simulator, convergence, and every command end to end.
+    # The protocol, the simulator, convergence, and every command end to end. The model and the
+    # simulated Raft servers have only their scenarios here; `integration` has their other tests.
     "quick": (
-        *("protocol", "vectors", "nomad", "journal", "sim", "clusters", "cli", "features/servers"),
-        "features/test_recorded_load.py",
-        *("scenario/builtin", "scenario/facts", "scenario/running", "tools/*/test_*command.py"),
+        *("protocol", "vectors", "nomad", "journal", "cli", "sim/test_*.py"),
+        *("sim/model/test_model_scenarios.py", "sim/model/test_model_compiler.py"),
+        "features/servers/test_scenario_leaders.py",
+        *("scenario/builtin", "scenario/facts", "scenario/running"),
+        *(f"tools/{tool}/test_{tool}_command.py" for tool in ("explore", "probe", "sweep", "tune")),
+        "tools/lab/test_command.py",
         *("properties/test_*_cluster.py", "properties/test_convergence.py"),
         "properties/test_serf_pool.py",
     ),

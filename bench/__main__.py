@@ -5,6 +5,7 @@ import sys
 
 BENCHMARKS = (
     "speed",
+    "interfaces",
     "agents",
     "http",
     "pool",

@@ -29,8 +29,8 @@ from pathlib import Path
 from bench import agents
 
 ROOT = Path(__file__).resolve().parent.parent
-BASELINE = "c0bb507c"
-"""The previous release, 0.9.0."""
+BASELINE = "93cc13b8"
+"""The previous release, 0.10.0."""
 PEER = "peer"
 AGENTS = 5
 AGENT_IDLE_SECONDS = 60.0

@@ -2,7 +2,7 @@
 
     python -m bench storms                           # about an hour
     python -m bench storms --only churn million
-    python -m bench storms --against ../other        # a checkout or a commit, instead of 0.9.0
+    python -m bench storms --against ../other        # a checkout or a commit, instead of 0.10.0
     python -m bench storms --fraction 0.05           # a quick trial with fewer nodes
 
 Each figure is for the whole command, with the compiled loops in the cache. The programs run one
@@ -19,13 +19,15 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Literal, NamedTuple
 
 import msgspec
 
-from bench.speed import ROOT, export, python_in
+from bench.speed import BASELINE, ROOT, export, python_in
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.forecast import run_cost
 from tests.interop.oracle.runs import (
     GO_VARIABLES,
@@ -33,12 +35,12 @@ from tests.interop.oracle.runs import (
     Fault,
     Updates,
     build_oracle,
+    scenario_of,
     updates_file,
 )
-from tests.interop.oracle.storms import WITHOUT_NETWORK
+from tests.interop.oracle.storms import WITHOUT_NETWORK, storms
 
-BASELINE = "c0bb507c"
-"""The release 0.9.0."""
+SERF_STORMS = ("leave", "start", "kill", "partition", "pause")
 FLOOR_SECONDS = 60
 """The simulated seconds of `bench.packet_floor`."""
 
@@ -78,14 +80,20 @@ def _crash(nodes: int) -> Storm:
     return Storm(f"10% of {nodes:,} crash", nodes, text)
 
 
-def _upstream_crash(nodes: int) -> Storm:
-    text = _file(
-        f"profile: lan, compat: upstream, nodes: {nodes}",
-        "steps: [{at: 2s, kill: random 10%}]",
-        "duration: 60s",
-    )
-    experiment = Experiment(nodes, 60, (Fault("kill", tuple(range(10, nodes + 1, 10)), 2),))
-    return Storm(f"10% of {nodes:,} crash", nodes, text, ("memberlist",), experiment=experiment)
+def _beside_go(label: str, experiment: Experiment, on: str) -> Storm:
+    text = to_yaml(scenario_of(experiment))  # type: ignore[no-untyped-call]
+    return Storm(label, experiment.members, text, ("memberlist",), on, experiment=experiment)
+
+
+def _upstream_crash(nodes: int, on: str = "model", every: int = 10) -> Storm:
+    killed = tuple(range(min(every, nodes), nodes + 1, every))
+    experiment = Experiment(nodes, 60, (Fault("kill", killed, 2),))
+    return _beside_go(f"{len(killed)} of {nodes:,} crash, on {on}", experiment, on)
+
+
+def _serf_storm(name: str, nodes: int) -> Storm:
+    title, experiment = storms(nodes)[name]  # type: ignore[no-untyped-call]
+    return _beside_go(f"{nodes:,}: {title}", experiment, "model")
 
 
 def _updates(nodes: int) -> Storm:
@@ -115,7 +123,18 @@ def _ring_rollout(nodes: int) -> Storm:
         "duration: 10m",
         "expect: [ring-quorum]",
     )
-    return Storm(f"a rollout among {nodes:,} Mimir members", nodes, text, ())
+    return Storm(f"a rollout among {nodes:,} Mimir members", nodes, text)
+
+
+def _zone_rollout(nodes: int) -> Storm:
+    """Return a rollout of all zones with Mimir's own heartbeats, which are the most frequent."""
+    settings = "num_tokens: 512, unregister_on_shutdown: false, zone_awareness_enabled: true"
+    text = _file(
+        f"product: mimir, {_thirds(nodes)}, replay-time: 30s, overrides: {{{settings}}}",
+        "steps: [rollout: {by-zone: true, batch: 50, how: leave, ready: ring}]",
+        "expect: [ring-quorum]",
+    )
+    return Storm(f"a rollout by zones among {nodes:,} Mimir members", nodes, text, ())
 
 
 def _fleet_limit(nodes: int) -> Storm:
@@ -188,9 +207,13 @@ STORMS: dict[str, tuple[int, Callable[[int], Storm]]] = {
     "crash": (2000, _crash),
     "scale-in": (2000, lambda nodes: _leave(nodes, "sim")),
     "memberlist": (1000, _upstream_crash),
+    "sim-one": (100, partial(_upstream_crash, on="sim", every=100)),
+    **{f"sim-{size}": (size, partial(_upstream_crash, on="sim")) for size in (100, 300, 1000)},
+    **{f"serf-{name}": (500, partial(_serf_storm, name)) for name in SERF_STORMS},
     # For more members, the queues of Go would not fit in its memory limit.
     "updates": (300, _updates),
     "ring-rollout": (1000, _ring_rollout),
+    "zone-rollout": (210, _zone_rollout),
     "fleet-limit": (8000, _fleet_limit),
     "leave": (10_000, lambda nodes: _leave(nodes, "baseline")),
     "join": (5000, _join),
@@ -250,6 +273,7 @@ class Bench:
         file.write_text(text)
         result.unlink(missing_ok=True)
         words = ["-m", "swimnomad", "run", str(file), "--on", on, "--json", str(result)]
+        words += ["--no-hash"] if on == "sim" and checkout == ROOT else []
         cache = self._directory / "cache"
         cost = cost_of([*python_in(checkout), *words], NUMBA_CACHE_DIR=str(cache))
         return cost._replace(packets=msgspec.json.decode(result.read_bytes())["messages"] or 0)
@@ -262,11 +286,11 @@ class Bench:
         words += ["--jobs", "1", "--cache-dir", tempfile.mkdtemp(dir=self._directory)]
         return cost_of([*python_in(ROOT), *words], NUMBA_CACHE_DIR=str(self._directory / "cache"))
 
-    def prepare(self, checkout: Path) -> Cost:
-        """Compile the bytecode and the loops of a checkout, and return the cost of the loops."""
+    def prepare(self, checkout: Path, on: str = "model") -> Cost:
+        """Compile the bytecode of a checkout, and return the cost of its first run."""
         command = [sys.executable, "-m", "compileall", "-q", str(checkout / "swimnomad")]
         subprocess.run(command, check=True)
-        return self.run(FIRST_USE, checkout=checkout)
+        return self.run(FIRST_USE, on, checkout)
 
     def compare(self, storm: Storm, own: Cost, comparison: Comparison) -> str:
         """Measure what a storm is compared with, and return a line about it."""
@@ -279,7 +303,7 @@ class Bench:
         elif comparison == "memberlist":
             if not shutil.which("go"):
                 return "  memberlist needs Go"
-            label, other = "memberlist in virtual time", self._run_memberlist(storm.experiment)
+            label, other = "Go in virtual time", self._run_memberlist(storm.experiment)
         elif checkout := self._baseline_checkout():
             label, other = self._against, self.run(storm.text, storm.on, checkout)
         else:

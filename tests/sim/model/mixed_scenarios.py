@@ -32,7 +32,7 @@ ATTEMPTS_MAX = 200
 STEP_WORDS = (
     *("start", "kill", "leave", "restart", "replace", "churn", "pause", "resume", "event"),
     *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling", "broadcast"),
-    *("starve", "join", "tags", "force-leave", "prune"),
+    *("starve", "join", "tags", "force-leave", "prune", "rollout"),
 )
 CHECK_WORDS = (
     *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
@@ -44,7 +44,9 @@ LOAD_WORDS = ("broadcast", "delivered", "stable-queues", "load", "unhealthy-entr
 """The step and the checks that `with_load` adds to a finished draft."""
 FLEET_WORDS = ("starve", "join", "tags", "force-leave", "prune", "leaves-taken-for-crashes")
 """The steps and the check that `with_fleet` adds."""
-MEMBERSHIP_STEPS = tuple(word for word in STEP_WORDS if word not in LOAD_WORDS + FLEET_WORDS)
+MEMBERSHIP_STEPS = tuple(
+    word for word in STEP_WORDS if word not in (*LOAD_WORDS, *FLEET_WORDS, "rollout")
+)
 MEMBERSHIP_CHECKS = tuple(word for word in CHECK_WORDS if word not in LOAD_WORDS + FLEET_WORDS)
 
 
@@ -55,7 +57,8 @@ def scenario_text(number, sizes=SIZES):
     for _ in range(ATTEMPTS_MAX):  # Not every product has every step and setting.
         document = _Draft(rng, product, rng.choice(sizes)).document()
         document = with_load(document, random.Random(f"{number}/load"))
-        text = _as_yaml(with_fleet(document, random.Random(f"{number}/fleet")))
+        document = with_fleet(document, random.Random(f"{number}/fleet"))
+        text = _as_yaml(with_rollout(document, random.Random(f"{number}/rollout")))
         try:
             for on in ("model", "sim"):
                 load_text(text, on)
@@ -125,6 +128,26 @@ def with_fleet(document, rng):
         "cluster": document["cluster"] | {"groups": {"some": group}},
         "steps": [*steps, *document["steps"]],
         "expect": [*document["expect"], *checks],
+    }
+
+
+def with_rollout(document, rng):
+    """Start some drafts with a rollout. In a ring, its ingesters take time to start and to stop."""
+    has_ring = {"ring-quorum": {}} in document["expect"]
+    if rng.random() >= (0.5 if has_ring else 0.05):
+        return document
+    rollout = {
+        "target": "random 3",
+        "batch": rng.randint(1, 2),
+        "how": rng.choice(["kill", "leave"]),
+        "pause": rng.choice(["0s", "10s"]),
+        **rng.choice([{}, {"data": "empty"}, {"name": "new"}, {"grace": "1s"}]),
+    }
+    times = rng.choice([{}, {"replay-time": "15s"}, {"flush-time": "8s"}]) if has_ring else {}
+    return {
+        **document,
+        "cluster": document["cluster"] | times,
+        "steps": [{"rollout": rollout}, *document["steps"]],
     }
 
 

@@ -1,6 +1,8 @@
-"""An engine that runs jobs in this process and counts them."""
+"""Engines that run jobs in this process and count them."""
 
+from collections import deque
 from collections.abc import Callable, Generator, Iterable
+from itertools import islice
 from typing import Any
 
 from swimnomad.scenario.files.loader import load_text
@@ -20,6 +22,23 @@ class CountingEngine:
         for number, job in enumerate(jobs):
             if isinstance(job, Job):
                 self.seeds.append(job.seed)
+            yield number, work(job)
+
+
+class QueueingEngine:
+    """Takes a job whenever one of its workers is free, and finishes the oldest one next."""
+
+    def __init__(self, workers):
+        self.workers, self.busy = workers, []
+
+    def run(self, work, jobs):
+        numbered, running = enumerate(jobs), deque()
+        while True:
+            running += islice(numbered, self.workers - len(running))
+            if not running:
+                return
+            self.busy.append(len(running))
+            number, job = running.popleft()
             yield number, work(job)
 
 

@@ -16,7 +16,7 @@ from swimnomad.tools.sweep.limit.text import limit_table
 from swimnomad.tools.sweep.limit.values import parse_range
 from swimnomad.tools.sweep.sweep import Sweep
 from tests.cli.cli_support import CommandLine
-from tests.tools.sweep.sweep_support import CountingEngine
+from tests.tools.sweep.sweep_support import QueueingEngine
 
 BURST = """\
 cluster: {nodes: 3, product: serf, start: converged}
@@ -221,9 +221,7 @@ def test_number_of_workers_does_not_affect_the_answer(tmp_path):
     span, tables, runs = parse_range("steps[0].pause.for=1s..30s"), [], []
     for workers in (1, 8):
         search = LimitSweep(Sweep(Grid(path, [span.ends]), range(1)), span, range(1, 21))
-        engine = CountingEngine()
-        engine.workers = workers
-        runs.append(len(list(search.run(engine))))
+        runs.append(len(list(search.run(QueueingEngine(workers)))))
         tables.append(limit_table(search))
     assert tables[0] == tables[1]
     assert runs[0] < runs[1]

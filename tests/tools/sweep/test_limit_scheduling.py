@@ -1,8 +1,5 @@
 """`sweep --limit` chooses its simulator, keeps its workers busy, and says how far it is."""
 
-from collections import deque
-from itertools import islice
-
 import pytest
 
 from swimnomad.tools.sweep.grid import Grid, choose_grid
@@ -11,6 +8,7 @@ from swimnomad.tools.sweep.limit.search import STRIDE_MAX
 from swimnomad.tools.sweep.limit.text import brackets, limit_table
 from swimnomad.tools.sweep.limit.values import parse_range
 from swimnomad.tools.sweep.sweep import Sweep
+from tests.tools.sweep.sweep_support import QueueingEngine
 from tests.tools.sweep.test_limit_command import BURST, COUNT
 
 LOAD = """\
@@ -40,23 +38,6 @@ def test_search_uses_the_cheaper_simulator_that_can_decide_it(
     grid, note = choose_grid(path, ends, "auto", search_runs=50)
     assert (grid.on, "--on sim is exact" in note) == (backend, backend == "model")
     assert choose_grid(path, ends, "auto")[0].on == "sim"
-
-
-class QueueingEngine:
-    """Takes a job whenever one of its workers is free, and finishes the oldest one next."""
-
-    def __init__(self, workers):
-        self.workers, self.busy = workers, []
-
-    def run(self, work, jobs):
-        numbered, running = enumerate(jobs), deque()
-        while True:
-            running += islice(numbered, self.workers - len(running))
-            if not running:
-                return
-            self.busy.append(len(running))
-            number, job = running.popleft()
-            yield number, work(job)
 
 
 @pytest.fixture

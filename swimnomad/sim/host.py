@@ -38,7 +38,6 @@ from swimnomad.protocol.swim.inputs import (
     TimerSkipped,
 )
 from swimnomad.protocol.swim.timers import GossipTick, PushPullTick
-from swimnomad.sim.clock import Clock
 from swimnomad.sim.connections import Connections
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.inbox import (
@@ -52,6 +51,7 @@ from swimnomad.sim.traffic import Traffic
 
 if TYPE_CHECKING:
     from swimnomad.journal.writer import Journal
+    from swimnomad.sim.clock import Clock
     from swimnomad.sim.cpu_limit import LimitedProcess
     from swimnomad.sim.starvation import Action, LateReader
     from swimnomad.sim.tcp_packets import GossipLoop
@@ -361,6 +361,8 @@ class Host:
 
     def own_clock(self) -> Clock:
         """Return the clock in order to change it. Call `reschedule_timers` afterwards."""
+        from swimnomad.sim.clock import Clock
+
         self._wake()
         if self._clock is None:
             self._clock = Clock()

@@ -19,7 +19,7 @@ FIRST_ESTIMATE = 5.0
 SAMPLE_INTERVAL = 0.5
 """Seconds between two readings of the simulated time."""
 STOP_TIMEOUT = 5.0
-"""Seconds after Ctrl-C from which a run that has not stopped is interrupted without a result."""
+"""Seconds after Ctrl-C from which a run that has not reacted is interrupted without a result."""
 
 
 class SingleProgress:
@@ -36,7 +36,9 @@ class SingleProgress:
         self._read_clock: Callable[[], float] | None = None
         self._status = ""
         self._next_line: float | None = None
+        self._is_stopped = False
         self._stop_by = math.inf
+        """When the run is interrupted, unless it has noticed the request to stop by then."""
 
     def set_status(self, text: str) -> None:
         """Note what the run is doing."""
@@ -50,14 +52,16 @@ class SingleProgress:
 
     def request_stop(self) -> bool:
         """Ask the run to end with the result so far. Return False if it must be interrupted."""
-        if self._read_clock is None or self.is_stopped():
+        if self._read_clock is None or self._is_stopped:
             return False
-        self._stop_by = monotonic() + STOP_TIMEOUT
+        self._is_stopped, self._stop_by = True, monotonic() + STOP_TIMEOUT
         return True
 
     def is_stopped(self) -> bool:
-        """Return whether the run has been asked to end."""
-        return self._stop_by < math.inf
+        """Return whether the run has been asked to end. It may then take its time for outputs."""
+        if self._is_stopped:
+            self._stop_by = math.inf
+        return self._is_stopped
 
     def sample(self, now: float) -> None:
         """Read the simulated time, and print a line if one is due."""

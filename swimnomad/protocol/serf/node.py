@@ -72,7 +72,6 @@ from swimnomad.protocol.serf.query_replies import QueryReplier
 from swimnomad.protocol.serf.queues import BroadcastQueues
 from swimnomad.protocol.serf.received_queries import ReceivedQueries
 from swimnomad.protocol.serf.sent_queries import SentQueries
-from swimnomad.protocol.serf.stats import stats_block
 from swimnomad.protocol.serf.tags import meta_of_tags
 from swimnomad.protocol.serf.timers import (
     BroadcastTimeout,
@@ -331,6 +330,8 @@ class SerfNode:
 
     def stats(self) -> dict[str, str]:
         """Return statistics for operators, formatted as strings."""
+        from swimnomad.protocol.serf.stats import stats_block
+
         context = self._context
         return stats_block(
             context.table,

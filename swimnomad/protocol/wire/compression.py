@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.protocol.wire import estimate, lzw
+from swimnomad.protocol.wire import lzw
 from swimnomad.protocol.wire.cache import Cache
 from swimnomad.protocol.wire.codec import ACK_START, known_probes, ping_head, ping_tail
 from swimnomad.protocol.wire.dialect import BYTES, U8, Field, Schema, pack
@@ -95,6 +95,8 @@ def wrap_if_shorter(message: bytes) -> bytes:
 
 def _needs_more_codes(message: bytes, codes_max: int) -> bool:
     """Return whether the message definitely needs more than `codes_max` LZW codes."""
+    from swimnomad.protocol.wire import estimate  # The C encoder does not need it.
+
     if type(ping := known_probes.get(message)) is Ping:
         tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
         if codes := estimate.ping_codes(ping_head(ping.node), ping.sequence, tail):

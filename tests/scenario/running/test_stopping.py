@@ -63,6 +63,9 @@ def test_run_that_does_not_stop_in_time_is_interrupted(monkeypatch):
     assert not raised
     progress.sample(STOP_TIMEOUT)
     assert raised == [signal.SIGINT]
+    assert progress.is_stopped()
+    progress.sample(2 * STOP_TIMEOUT)
+    assert len(raised) == 1
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs SIGTERM")

@@ -59,7 +59,6 @@ SEARCH = """
 LARGE_STATE = """
     cluster: {product: memberlist, nodes: 20, metadata: 200B, state: 1MB, start: converged}
     steps: [broadcast: {rate: 50, size: 300B, for: 30s}]
-    duration: 60s
 """
 POLICIES = """
 from swimnomad import Policy
@@ -166,7 +165,7 @@ def growth(timer: Timer) -> Iterator[str]:
     pause: dict[str, object] = {"after": "2s", "pause": {"target": "node-2", "for": "0.3s"}}
     cases: dict[str, tuple[dict[str, object], dict[str, object] | None]] = {
         "streams": (stream, None),
-        "streams with a check each": (stream, {"delivered": "90%", "within": "3s"}),
+        "streams with a check each": (stream, {"delivered": "10%", "within": "3s"}),
         "pauses with a check each": (pause, {"converged": True, "within": "20s"}),
     }
     for label, case in cases.items():

@@ -57,7 +57,7 @@ def run_file(
         seed: Random seed. On real agents it determines only the random choices of steps.
         journal_path: File for the journal on `sim`; None writes no file.
         has_hash: Whether the result has `journal_sha256` even without that file. Computing it takes
-            up to a third of the time.
+            a quarter of the time or more.
         program: On `hosts` or with `attach`, the product or the program file that the nodes run.
         allow_commands: Whether to run the modules and commands that the scenario or the program
             file names.

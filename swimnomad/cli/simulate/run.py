@@ -119,8 +119,8 @@ lazy from swimnomad.tools.sweep.settings import Setting
 @option(
     "--no-hash",
     is_flag=True,
-    help="Omit the journal's hash from --json and --verbose if no journal is saved. It takes up to"
-    " a third of the time.",
+    help="Omit the journal's hash from --json and --verbose if no journal is saved. It takes a"
+    " quarter of the time or more.",
 )
 @option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(

@@ -54,7 +54,7 @@ class RunOptions(Value, frozen=True, kw_only=True):
 
     # On `sim`:
     has_journal: bool = True
-    """Whether to compute the journal's hash, which takes up to a third of the run time."""
+    """Whether to compute the journal's hash, which takes a quarter of the run time or more."""
     journal_path: Path | None = None
     on_journal_lines: OnLines | None = None
     on_unwritten: Callable[[str], None] | None = None

@@ -231,3 +231,30 @@ async def test_node_can_read_what_a_page_of_another_site_cannot(tmp_path, caplog
     requests = [getattr(record, "pairs", {}) for record in caplog.records]
     refused = [one.get("path") for one in requests if one.get("code") == 403]
     assert refused.count("/v1/agent/members") == 1
+
+
+UNREACHABLE = """window.realFetch = window.fetch;
+window.fetch = () => Promise.reject(new TypeError("Failed to fetch"));"""
+SELF_REFUTED = """import("/ui/events.js").then(({ EventList }) => {
+  const list = document.createElement("ol");
+  const event = { event: "self-refuted", time: 0, node: "s1", accuser: "s1", claim: "suspect" };
+  new EventList(list).add(event);
+  return list.textContent;
+})"""
+
+
+async def test_error_of_an_action_disappears_when_the_agent_returns(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        async with (
+            local_cluster(1, scale=0.2) as cluster,
+            open_tab(f"{cluster['s1'].http_url}/", tmp_path) as tab,
+        ):
+            await tab.until("document.querySelector('#faults button')")
+            assert (await tab.evaluate(SELF_REFUTED)).endswith("its entry in a peer's list")
+            await tab.evaluate(UNREACHABLE)
+            await tab.evaluate("document.querySelector('#faults button').click()")
+            await tab.evaluate("document.querySelector('dialog button').click()")
+            await tab.until_shown("Partition: the agent did not answer")
+            await tab.until_shown("The agent is unreachable")
+            await tab.evaluate("window.fetch = window.realFetch")
+            await tab.until("!document.body.innerText.includes('did not answer')")

@@ -124,13 +124,13 @@ async def assert_close_calls(tab: Tab, result: dict) -> None:
 
 async def assert_outages(tab: Tab, result: dict) -> None:
     periods, outages = result["leaderless_periods"], result["notable_write_outages"]
-    for look, lengths in (
-        ("leaderless", [period["length_s"] for period in periods]),
-        ("write-gap", [outage["outage_s"] for outage in outages]),
-    ):
-        assert len(await tab.evaluate(TEXTS % f"#timeline .{look}")) == len(lengths)
-        labels = " ".join(await tab.evaluate(TEXTS % f"#timeline .{look} + text"))
-        assert set(re.findall(r"[\d.]+ m?s", labels)) <= set(map(show_seconds, lengths))
+    lengths = [show_seconds(period["length_s"]) for period in periods]
+    assert len(await tab.evaluate(TEXTS % "#timeline .leaderless")) == len(lengths)
+    labels = " ".join(await tab.evaluate(TEXTS % "#timeline .leaderless + text"))
+    assert set(re.findall(r"[\d.]+ m?s", labels)) <= set(lengths)
+    rows = await tab.evaluate(ROWS % "#periods tbody tr")
+    assert [row[1] for row in rows] == [show_seconds(outage["outage_s"]) for outage in outages]
+    assert len(await tab.evaluate(TEXTS % "#timeline .outage")) == bool(outages)
     if result["write_outages"]:
         text = await text_of(tab, "#operations .wide > p")
         assert show_seconds(result["write_outage_s"]) in text

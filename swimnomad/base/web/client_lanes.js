@@ -1,7 +1,7 @@
 // Client operations under the node lanes: the latency of each one, and the throughput.
 // `scale` is described in lanes.js.
 
-import { Rects, line, niceEnd, rect, round, svg, text, textWidth, ticks } from "./draw.js";
+import { Rects, line, niceEnd, round, svg, text, ticks } from "./draw.js";
 import { nameOf } from "./record.js";
 import { count, duration } from "./words.js";
 
@@ -12,7 +12,7 @@ const RATE_HEIGHT = 36;
 const FASTEST = 1e-4; // s; a logarithmic axis cannot show 0
 
 export class ClientLanes {
-  static HEIGHT = 2 * TITLE + LATENCY_HEIGHT + RATE_HEIGHT + 12;
+  height = 2 * TITLE + LATENCY_HEIGHT + RATE_HEIGHT + 12;
 
   constructor(run, scale, top) {
     this.run = run;
@@ -72,24 +72,9 @@ export class ClientLanes {
     return [
       text(left, this.top - 7, "small faint", title),
       grid,
-      this.run.writeOutages.map((outage) => this.drawOutage(outage)),
       [...shapes].map(([outcome, parts]) =>
         svg("path", { class: `op-${outcome}`, d: [...parts].join("") }),
       ),
-    ];
-  }
-
-  drawOutage({ from, to, length }) {
-    const { scale } = this;
-    if (to < scale.from || from > scale.to) return [];
-    const x = scale.x(Math.max(from, scale.from));
-    const width = scale.x(Math.min(to, scale.to)) - x;
-    const words = [`no successful write for ${length}`, `no write for ${length}`, length].find(
-      (one) => textWidth(one, 11) + 4 < width,
-    );
-    return [
-      rect(x, this.top, width, LATENCY_HEIGHT, "write-gap"),
-      words ? text(x + width / 2, this.top + LATENCY_HEIGHT / 2 + 4, "small middle", words) : null,
     ];
   }
 

@@ -15,10 +15,10 @@ const RUNNING = 3; // px: thickness of the line of a running node
 const STRIP = { labelled: 11, thin: 6 }; // px: thickness of a fault on a tall and on a short lane
 const LABELLED_MIN = 28; // px: height of the shortest lane with labels
 
-const isInside = (scale, from, to) => to >= scale.from && from <= scale.to;
+export const isInside = (scale, from, to) => to >= scale.from && from <= scale.to;
 
 /** Return the visible part of an interval in px: [x, width]. An open one fills the tail. */
-function extent(scale, from, to) {
+export function extent(scale, from, to) {
   const begin = scale.x(Math.max(from, scale.from));
   const isLast = to >= scale.end && scale.to >= scale.end;
   return [begin, (isLast ? scale.right + scale.tail : scale.x(Math.min(to, scale.to))) - begin];

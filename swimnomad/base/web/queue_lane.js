@@ -10,19 +10,21 @@ const PLOT = 48;
 const deepest = ({ depths }) => Math.max(...QUEUES.map((name) => depths[name] ?? 0));
 
 export class QueueLane {
-  static HEIGHT = TITLE + PLOT + 10;
+  height = TITLE + PLOT + 10;
 
   /** Return whether a run's queues were deep enough to be worth a chart. */
   static isNeeded(run) {
     return run.queues?.some((sample) => sample.isNotable) ?? false;
   }
 
-  constructor(run, scale, top) {
+  /** The scale fits all `runs`, so that their charts can be compared. */
+  constructor(run, runs, scale, top) {
     this.samples = run.queues;
     this.scale = scale;
     this.top = top + TITLE + 2;
-    this.most = niceEnd(this.samples.reduce((most, one) => Math.max(most, deepest(one)), 1));
-    this.names = QUEUES.filter((name) => this.samples.some(({ depths }) => depths[name]));
+    const all = runs.flatMap(({ queues }) => queues);
+    this.most = niceEnd(all.reduce((most, one) => Math.max(most, deepest(one)), 1));
+    this.names = QUEUES.filter((name) => all.some(({ depths }) => depths[name]));
   }
 
   y(depth) {
@@ -67,7 +69,7 @@ export class QueueLane {
   }
 
   /** Return tooltip lines for the time under the pointer. */
-  describe(at, clock) {
+  describe({ at }, clock) {
     const depths = lastAt(this.samples, at)?.depths ?? {};
     const counts = this.names.map((name) => `${(depths[name] ?? 0).toLocaleString("en")} ${name}`);
     return [clock(at), `most queued on one node: ${counts.join(", ")}`];

@@ -170,7 +170,12 @@ const KINDS = {
     run.operations.push({ at, end: at + latency, server, action, outcome, latency });
   },
   refutes(run, at, [node, claim, accuser, incarnation]) {
-    run.nodes[node].refutes.push({ at, claim: visible(claim), accuser, incarnation });
+    const { refutes, states } = run.nodes[node];
+    const stop = states.findLast(({ state }) => state === "killed" || state === "left");
+    // A member list names no accuser, so the node itself appears as one.
+    const isFromList = accuser === node;
+    const isRejoin = isFromList && stop !== undefined && !(refutes.at(-1)?.at > stop.from);
+    refutes.push({ at, claim: visible(claim), accuser, incarnation, isFromList, isRejoin });
   },
   health(run, at, [node, score]) {
     run.nodes[node].health.push({ at, score });
@@ -263,7 +268,7 @@ export const newRun = (head) => ({
   leaders: new Map(),
   leaderless: null, // the `leaderless_periods` of a result, if it has them
   operations: [],
-  writeOutages: [], // { from, to, length }
+  lanes: [], // those of the features; see period_lanes.js
   sent: [],
   queues: [], // { at, depths, isNotable }
   messages: [],

@@ -5,6 +5,7 @@ import { ClientLanes } from "./client_lanes.js";
 import { isTargeted } from "./conditions.js";
 import { html, line, picture, rect, svg, text, textWidth, ticks, withoutCode } from "./draw.js";
 import { drawChecks, drawLeaders, drawNode, drawSteps, groupChecks, placeSteps } from "./lanes.js";
+import { PeriodLane } from "./period_lanes.js";
 import { QueueLane } from "./queue_lane.js";
 import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
 import { Tip } from "./tip.js";
@@ -130,6 +131,16 @@ export class Timeline {
     return this.shown.length > MANY ? 20 : 32;
   }
 
+  /** Return the lanes that the features have declared. */
+  periodLanes() {
+    return this.run.lanes ?? [];
+  }
+
+  /** Return the runs whose queues decide whether they are charted, and at which scale. */
+  comparedRuns() {
+    return [this.run];
+  }
+
   /** Handle the pointer moving to a point in time. */
   choose(at) {
     this.cursor.moveTo(at);
@@ -191,7 +202,8 @@ export class Timeline {
 
   makeScale(width) {
     const { from, to, end } = this.cursor;
-    const labels = [...this.shown.slice(0, 200).map(({ short }) => short), "leader"];
+    const names = this.shown.slice(0, 200).map(({ short }) => short);
+    const labels = [...names, ...this.periodLanes().map(({ label }) => label), "leader"];
     const widest = Math.max(...labels.map((label) => textWidth(label))) + 14;
     const left = Math.ceil(Math.min(widest, Math.max(width * 0.2, 64)));
     const tail = to >= end ? this.tail(width) : 0;
@@ -200,7 +212,7 @@ export class Timeline {
     return { from, to, end, left, right, tail, x };
   }
 
-  /** Draw the lanes below the nodes: leaders, client operations, queues and checks. */
+  /** Draw the lanes below the nodes: leaders, periods, client operations, queues and checks. */
   drawBelow(scale, top) {
     const { run } = this;
     const drawn = [];
@@ -211,18 +223,15 @@ export class Timeline {
       this.extras.push({ y, terms });
       y += EXTRA;
     }
-    if (run.operations?.length) {
-      const clients = new ClientLanes(run, scale, y);
-      drawn.push(clients.draw());
-      this.extras.push({ y, clients });
-      y += ClientLanes.HEIGHT;
-    }
-    if (QueueLane.isNeeded(run)) {
-      const queues = new QueueLane(run, scale, y);
-      drawn.push(queues.draw());
-      this.extras.push({ y, queues });
-      y += QueueLane.HEIGHT;
-    }
+    const add = (chart) => {
+      drawn.push(chart.draw());
+      this.extras.push({ y, chart });
+      y += chart.height;
+    };
+    for (const lane of this.periodLanes()) add(new PeriodLane(lane, scale, y));
+    if (run.operations?.length) add(new ClientLanes(run, scale, y));
+    const runs = this.comparedRuns();
+    if (runs.some(QueueLane.isNeeded)) add(new QueueLane(run, runs, scale, y));
     if (run.checks.length) {
       const groups = groupChecks(run.checks, scale);
       drawn.push(drawChecks(groups, scale, y + 3));
@@ -335,8 +344,7 @@ export class Timeline {
     if (y < this.top) return this.describeSteps(at);
     if (node) return this.describeNode(node, at);
     const extra = this.extras.findLast((one) => y >= one.y);
-    if (extra?.clients) return extra.clients.describe({ x, y, at }, (time) => this.clock(time));
-    if (extra?.queues) return extra.queues.describe(at, (time) => this.clock(time));
+    if (extra?.chart) return extra.chart.describe({ x, y, at }, (time) => this.clock(time));
     if (extra?.terms) {
       const term = lastAt(extra.terms, at, "from");
       const leader =

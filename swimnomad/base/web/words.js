@@ -47,7 +47,8 @@ export const size = (bytes) =>
       ? `${Number((bytes / 1e3).toPrecision(3))} kB`
       : `${Number((bytes / 1e6).toPrecision(3))} MB`;
 
-export const count = (number, one, many = `${one}s`) => `${number} ${number === 1 ? one : many}`;
+export const count = (number, one, many = `${one}s`) =>
+  `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
 
 /** Format a list of names: "node-1, node-2 and 7 others". */
 export function listed(names, most = 3) {
@@ -57,7 +58,9 @@ export function listed(names, most = 3) {
 }
 
 /** Describe a refutation, to follow the name of the node. */
-export function refutation({ claim, incarnation }, accuser) {
-  if (claim === "suspect") return `refutes the suspicion${accuser ? ` by ${accuser}` : ""}`;
-  return `rejoins with incarnation ${incarnation}`;
+export function refutation({ claim, incarnation, isFromList, isRejoin }, accuser) {
+  if (isRejoin) return `rejoins with incarnation ${incarnation}`;
+  if (isFromList) return `corrects its entry in a peer's list with incarnation ${incarnation}`;
+  const what = claim === "suspect" ? "suspicion" : "failure event";
+  return `refutes the ${what}${accuser ? ` by ${accuser}` : ""}`;
 }

@@ -84,6 +84,8 @@ class Narrator:
         self._latest = 0.0
         """Time of the last line printed, or of the end of a step if that is later."""
         self._lives: dict[str, Life] = {}
+        self._stopped: set[str] = set()
+        """The nodes that have stopped, and have not rejoined since."""
         self._regions: set[str] = set()
         self._urls: dict[str, str] = {}
         self._views: dict[str, dict[str, str]] = {}
@@ -144,7 +146,10 @@ class Narrator:
                 self._counts.update({(node, "alive"): len(nodes) - 1 for node in nodes})
                 self._print(now, f"{all_of(len(nodes), 'node')} see each other as alive")
             case ClaimRefuted(now, node, _, accuser, incarnation) if accuser == node:
-                self._print(now, f"{node} rejoins with incarnation {incarnation}")
+                is_rejoin = node in self._stopped
+                self._stopped.discard(node)
+                action = "rejoins" if is_rejoin else "corrects its entry in a peer's list"
+                self._print(now, f"{node} {action} with incarnation {incarnation}")
             case ClaimRefuted(time=now, node=node, claim=claim, incarnation=incarnation):
                 what = "an outdated claim" if claim == "alive" else f"that it is {claim}"
                 self._print(now, f"{node} refutes {what} (incarnation {incarnation})")
@@ -179,6 +184,7 @@ class Narrator:
         self._lives[node] = life
         self._regions.add(region)
         if life in ("killed", "left"):
+            self._stopped.add(node)
             for subject, seen in self._views.pop(node, {}).items():
                 self._counts[subject, seen] -= 1
         if is_news:

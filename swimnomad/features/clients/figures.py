@@ -5,7 +5,7 @@ from typing import Annotated, Self
 
 from swimnomad.base.prose import plural
 from swimnomad.base.values import Value
-from swimnomad.scenario.results.measures import Figure, Figures, Quantity
+from swimnomad.scenario.results.measures import Figure, Figures, Lane, Period, Quantity
 
 
 class ClientDown(Value, frozen=True):
@@ -47,6 +47,13 @@ class ClientFigures(Figures, frozen=True):
     def in_brief(self) -> Iterator[str]:
         if self.clients_down is not None:
             yield f"{plural(self.clients_down, 'client')} down"
+
+    def lanes(self) -> Iterator[Lane]:
+        periods = [
+            Period(one.start_s, one.end_s, f"{one.client} is marked down")
+            for one in self.client_down_periods
+        ]
+        yield Lane("clients", periods)
 
     def details(self) -> Iterator[str]:
         if self.clients_down is not None:

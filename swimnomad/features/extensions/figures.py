@@ -20,8 +20,11 @@ class OwnFigures(Figures, frozen=True):
     figure_definitions: dict[str, FigureDefinition] = msgspec.field(default_factory=dict)
 
     def in_brief(self) -> Iterator[str]:
-        for name, value in self.figures.items():
-            yield f"{name} {_shown(value, self.figure_definitions[name].unit)}"
+        return (f"{name} {text}" for name, text in self.own_texts().items())
+
+    def own_texts(self) -> Mapping[str, str]:
+        definitions = self.figure_definitions.items()
+        return {name: _shown(self.figures.get(name), one.unit) for name, one in definitions}
 
     def declared(self) -> Mapping[str, FigureDefinition]:
         return self.figure_definitions

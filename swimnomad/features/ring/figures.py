@@ -1,9 +1,12 @@
 """The fields of a result that describe the ring."""
 
+from collections.abc import Iterator
 from typing import Annotated
 
+from swimnomad.base.prose import plural
 from swimnomad.base.values import Value
-from swimnomad.scenario.results.measures import Figure, Figures, Quantity
+from swimnomad.scenario.results.measures import Figure, Figures, Lane, Period, Quantity
+from swimnomad.scenario.spec.units import show_fraction
 
 
 class RingEpisode(Value, frozen=True):
@@ -23,6 +26,13 @@ class RingEpisode(Value, frozen=True):
     peers: int
     is_lower_bound: bool
     fraction: float | None = None
+
+    def period(self, what: str) -> Period:
+        """Return the episode for a timeline, where `what` says what was wrong."""
+        where = f" on {plural(self.peers, 'node')}" if self.peers else ""
+        failed = f" (up to {show_fraction(self.fraction)} failed)" if self.fraction else ""
+        text = what + where + failed
+        return Period.lasting(self.start_s, self.length_s, text, is_open=self.is_lower_bound)
 
 
 class RingFigures(Figures, frozen=True):
@@ -83,3 +93,11 @@ class RingFigures(Figures, frozen=True):
     @property
     def kept_quorum(self) -> bool | None:
         return None if self.ring_write_outage_s is None else not self.ring_outages
+
+    def lanes(self) -> Iterator[Lane]:
+        for request in dict.fromkeys(one.subject for one in self.ring_outages):
+            outages = (one for one in self.ring_outages if one.subject == request)
+            periods = [one.period("no quorum") for one in outages]
+            yield Lane(f"ring {request}", periods, is_outage=True)
+        entries = [one.period(f"{one.subject} is unhealthy") for one in self.unhealthy_periods]
+        yield Lane("ring entries", entries)

@@ -6,7 +6,7 @@ from typing import Annotated, Self
 from swimnomad.base.prose import plural
 from swimnomad.base.quantiles import nearest_rank
 from swimnomad.base.values import Value
-from swimnomad.scenario.results.measures import Figure, Figures, Quantity
+from swimnomad.scenario.results.measures import Figure, Figures, Lane, Period, Quantity
 from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -29,6 +29,13 @@ class WriteOutage(Value, frozen=True):
     is_lower_bound: bool
     reason: str | None = None
     lost_quorum: bool = False
+
+    @property
+    def period(self) -> Period:
+        """The outage for a timeline."""
+        text = "no successful write" + (f" from {self.source}" if self.source else "")
+        # A lower bound may end before the run does, so it is drawn as far as it was observed.
+        return Period.lasting(self.start_s, self.outage_s, text, is_open=False)
 
 
 class LeaderlessPeriod(Value, frozen=True):
@@ -136,6 +143,12 @@ class ServerFigures(Figures, frozen=True):
         if self.write_outage_s is not None:
             bound = "at least " if self.write_outage_is_lower_bound else ""
             yield f"write outage {bound}{show_seconds(self.write_outage_s)}"
+
+    def lanes(self) -> Iterator[Lane]:
+        # The record of an earlier release has only the longest outage of each step.
+        outages = self.notable_write_outages or self.write_outages
+        periods = [one.period for one in outages if one.outage_s >= NOTABLE_OUTAGE]
+        yield Lane("writes", periods, is_outage=True)
 
     def details(self) -> Iterator[str]:
         if self.leaderless_s is not None:

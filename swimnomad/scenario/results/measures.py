@@ -80,6 +80,30 @@ class FigureDefinition(Value, frozen=True):
         return known.get(self.unit, Quantity.NUMBER)
 
 
+class Period(Value, frozen=True):
+    """A time in which something was wrong. `end` is None if it lasted until the end of the run.
+
+    `text` says what was wrong, such as `no quorum on 4 nodes`.
+    """
+
+    start: float
+    end: float | None
+    text: str
+
+    @classmethod
+    def lasting(cls, start: float, length: float, text: str, *, is_open: bool) -> Self:
+        """Return a period with this start and length, which `is_open` if it has not ended."""
+        return cls(start, None if is_open else start + length, text)
+
+
+class Lane(Value, frozen=True):
+    """A row of every timeline. It `is_outage` if requests failed in its periods."""
+
+    label: str
+    periods: Sequence[Period]
+    is_outage: bool = False
+
+
 class Figures(Value, frozen=True):
     """Base class for the fields that a feature adds to a result, such as its figures.
 
@@ -104,8 +128,16 @@ class Figures(Value, frozen=True):
         """Yield the main figures as short phrases, for the line of one seed among many."""
         yield from ()
 
+    def lanes(self) -> Iterator[Lane]:
+        """Yield the periods that reports, the lab and its comparisons draw."""
+        yield from ()
+
     def declared(self) -> Mapping[str, FigureDefinition]:
         """Return the figures that only this run declares. Their values are in `Result.figures`."""
+        return {}
+
+    def own_texts(self) -> Mapping[str, str]:
+        """Return the value of each `declared` figure as text."""
         return {}
 
     def details(self) -> Iterator[str]:

@@ -28,6 +28,11 @@ def result_so_far(run: Run[Backend]) -> Result:
     return _with_summary(run, reporters, result, is_over=False)
 
 
+async def complete_result_so_far(run: Run[Backend]) -> Result:
+    """Return `result_so_far` with the backend's counters, and the figures that need those."""
+    return await _complete(run, run.checker.results(), "preview")
+
+
 async def preview(run: Run[Backend]) -> Result:
     """Return the result as if the run ended now. The run can continue afterwards."""
     return await _complete(run, await run.checker.preview(run.rest(), run.remedy), "preview")

@@ -5,9 +5,11 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from swimnomad.base.values import Value
+from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.backends.sim.queue_watch import queues_of
 from swimnomad.scenario.facts.events import AppMessage
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.cores import find_gossip_node
@@ -62,8 +64,10 @@ class NodeDetails(Value, frozen=True):
     table: list[TableRow] = msgspec.field(default_factory=list)
     suspicions: list[RunningSuspicion] = msgspec.field(default_factory=list)
     health: int | None = None
-    queue: int | None = None
+    queues: Mapping[QueueName, int] | None = None
+    """The depth of each gossip queue that the node reports."""
     ltime: int | None = None
+    """The Lamport time of a simulated node whose product has Serf."""
     log: list[tuple[float, str]] = msgspec.field(default_factory=list)
     messages: list[AppMessage] | None = None
     """The application's last messages from and to the node; None without a simulated one."""
@@ -71,7 +75,9 @@ class NodeDetails(Value, frozen=True):
     """The base URL of a simulated node's Agent API."""
 
 
-def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:
+def inspect_node(
+    sim: SimBackend, name: str, life: str, record: RecordView, *, has_serf: bool
+) -> NodeDetails:
     """Return the details of a simulated node, read from its protocol core.
 
     Raises:
@@ -98,7 +104,8 @@ def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> N
             accusers = [names.get(one, one) for one in suspicion.accusers]
             suspicions.append(_suspicion_of(member, accusers, left))
     table.sort(key=lambda row: places.get(row.name, len(places)))
-    counts = swim.health_score, swim.queue_length, core.serf.ltimes.member
+    depths = {kind: queue.count for kind, queue in queues_of(core.serf, has_serf=has_serf).items()}
+    counts = swim.health_score, depths, core.serf.ltimes.member if has_serf else None
     return NodeDetails(name, life, table, suspicions, *counts, log, messages)
 
 
@@ -136,8 +143,8 @@ async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordV
             accusers = list(map(agents.short_name, suspicion["Accusers"]))
             suspicions.append(_suspicion_of(member, accusers, left))
     table.sort(key=lambda row: (len(row.name), row.name))
-    counts = gossip["HealthScore"], gossip["Queue"], None
-    return NodeDetails(name, life, table, suspicions, *counts, log)
+    depths: dict[QueueName, int] = {"broadcasts": gossip["Queue"]}
+    return NodeDetails(name, life, table, suspicions, gossip["HealthScore"], depths, log=log)
 
 
 def listed_by(name: str, facts: Facts, record: RecordView) -> NodeDetails:
@@ -204,7 +211,7 @@ def _describe_line(line: RecordLine, node: int | None, names: Mapping[int, str])
             return f"{names.get(line.subject)} refuted with {line.seconds_left:.3g} s left"
         case RefutesLine(node=own) if own == node:
             if line.accuser == own:
-                return f"rejoins with incarnation {line.incarnation}"
+                return f"corrects its entry in a peer's list with incarnation {line.incarnation}"
             accuser = _called(line.accuser, names)
             return f"refutes a {line.claim} message from {accuser}"
         case HealthLine(node=own) if own == node:

@@ -72,6 +72,8 @@ async def save(stage: Stage, name: str = "") -> str:
     for action in stage.actions:
         if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
             comment += f"\nOmitted because it failed: {printable(action.step.planned_text())}"
+    for step in stage.steps_left:
+        comment += f"\nOmitted because it had not run yet: {printable(step.planned_text())}"
     return shareable_yaml(msgspec.structs.replace(scenario, expect=tuple(kept)), comment)
 
 

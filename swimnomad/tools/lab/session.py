@@ -9,13 +9,14 @@ import msgspec
 import trio
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.results.result import flat_fields
 from swimnomad.scenario.running.actions import Action
-from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.settings import describe_settings
 from swimnomad.tools.lab.stage import Stage, action_json, action_text
+from swimnomad.tools.report.figures import drawn_lanes
 
 Json = dict[str, Any]
 TICK = 0.04
@@ -120,7 +121,7 @@ class LabSession(ABC):
         start, version = trio.current_time(), (self.world, stage.changes)
         is_due = stage.now != self._summary_time and (self.is_paused or start >= self._summary_due)
         if is_due or version != self._summary_version:
-            result = result_so_far(stage.run) if stage.is_open else None
+            result = stage.result_so_far() if stage.is_open else None
             self._summary = {
                 "type": "summary",
                 "sentences": result.summary if result else (STARTING,),
@@ -128,6 +129,7 @@ class LabSession(ABC):
                 "facts": result and result.facts,
                 "notes": result and result.notes,
                 "leaderless_periods": result and result.leaderless_periods,
+                "lanes": drawn_lanes(flat_fields(result)) if result else (),
                 "flaps": stage.facts.flaps.count,
                 "close_calls": calls.count if stage.facts.lists.show_suspicions else None,
             }

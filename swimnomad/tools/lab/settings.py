@@ -22,6 +22,7 @@ from swimnomad.protocol.gossip_settings import (
 )
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.files.loader import read_overrides
+from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
@@ -95,6 +96,18 @@ class Difference(NamedTuple):
     after: str
 
 
+def check_steps(scenario: Scenario) -> None:
+    """Check that the cluster of a scenario can run its steps.
+
+    Raises:
+        ConfigError: If it cannot. The message names the first such step.
+    """
+    for problem in problems(scenario, "sim"):
+        if place := re.match(r"steps\[(\d+)\]", problem.key):
+            step = scenario.steps[int(place[1])].planned_text()
+            raise ConfigError(f"these settings cannot replay `{step}`: {problem.text}")
+
+
 def _read_seed(text: str) -> int:
     if not re.fullmatch("[0-9]{1,19}", text) or int(text) > SEED_MAX:
         raise ConfigError(f"seed: expected a whole number from 0 to {SEED_MAX}, got {text!r}")
@@ -120,6 +133,7 @@ def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool)
     values[LIFEGUARD] = parts.pop() if len(parts) == 1 else None  # None if only some are on.
     return {
         "product": product.name,
+        "has_serf": product.serf,
         "products": [one.name for one in PRODUCTS],
         "profile": cluster.profile,
         "profiles": list(dict.fromkeys([*product.profiles, cluster.profile])),

@@ -14,17 +14,16 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.results.result import detection_of
 from swimnomad.scenario.running.actions import Action
-from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.tools.lab.comparison import comparison
 from swimnomad.tools.lab.details import NodeDetails, RecordView, inspect_node
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.lessons import Lesson
 from swimnomad.tools.lab.node_ports import NodePorts
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.session import TICK, Json, LabSession
-from swimnomad.tools.lab.settings import ChangedSettings, describe_settings, differences
+from swimnomad.tools.lab.settings import ChangedSettings, check_steps, describe_settings
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.pacing import BACKLOG_MAX, SLICE, YIELD_SECONDS, RealTimePacer, check_speed
 
@@ -118,7 +117,8 @@ class SimSession(LabSession):
         if name not in stage.facts.nodes.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
-        details = inspect_node(stage.sim, name, stage.facts.nodes.lives[name], record)
+        life, has_serf = stage.facts.nodes.lives[name], stage.scenario.cluster.definition.serf
+        details = inspect_node(stage.sim, name, life, record, has_serf=has_serf)
         url = self._ports.url_of(stage, name) if self._ports else None
         return msgspec.structs.replace(details, url=url)
 
@@ -176,8 +176,7 @@ class SimSession(LabSession):
     async def _ready_for_action(self) -> AsyncIterator[None]:
         """Hold the simulation at a time that is exactly representable in a scenario file."""
         async with self._turn:
-            while not self.stage.is_open:
-                await _reach(self.stage, self.stage.now + TICK)
+            await _reach_opening(self.stage)
             await _reach(self.stage, self.stage.next_moment())
             yield
 
@@ -235,7 +234,7 @@ class SimSession(LabSession):
         Raises:
             ConfigError: If the settings are invalid.
         """
-        scenario, seed = settings.applied_to(self.stage.scenario, self.stage.seed)
+        scenario, seed = self._changed(settings)
         return describe_settings(scenario.cluster, seed, can_go_back=self.can_go_back)
 
     async def change(self, settings: ChangedSettings) -> None:
@@ -252,26 +251,33 @@ class SimSession(LabSession):
         """Replay the session with other settings, leaving the current simulation unchanged.
 
         Returns:
-            The replay at the current time, and a summary: the `before` and `after` metrics, and
-            the settings that have `changed`.
+            The replay at the current time, and its `comparison` with the current simulation.
 
         Raises:
             ConfigError: If the settings are invalid.
         """
         async with self._turn:
-            stage, other = self.stage, await self._play_changed(settings)
-            summary = {
-                "before": figures_of(stage),
-                "after": figures_of(other),
-                "changed": differences((stage.scenario, stage.seed), (other.scenario, other.seed)),
-            }
+            await _reach_opening(self.stage)
+            other = await self._play_changed(settings)
+            await _reach_opening(other)
+            summary = comparison(self.stage, other)
             other.close()
             return other, summary
 
     async def _play_changed(self, settings: ChangedSettings) -> SimStage:
+        scenario, seed = self._changed(settings)
+        return await self._play(scenario, seed, self._user_actions(), self.stage.now)
+
+    def _changed(self, settings: ChangedSettings) -> tuple[Scenario, int]:
+        """Return the scenario and the seed with other settings, which must allow every step."""
         stage = self.stage
         scenario, seed = settings.applied_to(stage.scenario, stage.seed)
-        return await self._play(scenario, seed, self._user_actions(), stage.now)
+        check_steps(scenario)
+        if stage.is_open:
+            done = stage.to_scenario()
+            steps = (*done.steps, *(action.step for action in stage.coming))
+            check_steps(msgspec.structs.replace(done, cluster=scenario.cluster, steps=steps))
+        return scenario, seed
 
     def _user_actions(self) -> list[Action]:
         """Return the user's past and pending actions; the scenario replays its own steps."""
@@ -385,18 +391,7 @@ async def _reach(stage: SimStage, time: float, between: Callable[[], None] = lam
         await trio.sleep(YIELD_SECONDS)
 
 
-def figures_of(stage: SimStage) -> Json:
-    """Return the metrics used to compare two simulations."""
-    facts = stage.facts
-    closest = facts.failures.close_calls.closest
-    usage = run_to_end(stage.sim.total_usage())
-    return {
-        "detection_s": detection_of(facts.detection.delay_counts).p50_s,
-        "close_calls": facts.failures.close_calls.count,
-        "closest_call_s": None if closest is None else closest.left_s,
-        "flaps": facts.flaps.count,
-        "false_positives": facts.failures.false_positives,
-        "excused": facts.failures.during_faults,
-        "messages": None if usage is None else usage.messages,
-        "bytes": None if usage is None else usage.bytes,
-    }
+async def _reach_opening(stage: SimStage) -> None:
+    """Advance a simulation until its nodes have started."""
+    while not stage.is_open:
+        await _reach(stage, stage.now + TICK)

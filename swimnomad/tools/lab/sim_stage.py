@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.launching.sim import simulated_run
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.reporting import complete_result_so_far
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -39,6 +41,11 @@ class SimStage(Stage):
     def close(self) -> None:
         """Shut down the cluster."""
         run_to_end(self.run.close())
+
+    def result_so_far(self) -> Result:
+        if self.scenario.figures:  # The user's figures may read any field of the result.
+            return run_to_end(complete_result_so_far(self.run))
+        return super().result_so_far()
 
     def advance(self, until: float, cpu_budget: float = math.inf) -> bool:
         """Advance to `until` within a CPU budget; return whether it was reached."""

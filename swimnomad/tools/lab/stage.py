@@ -14,8 +14,10 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.faults import Links
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.launching.building import RunOptions
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
 from swimnomad.scenario.running.playing import Player
+from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -95,6 +97,11 @@ class Stage:
         return self.backend.now
 
     @property
+    def steps_left(self) -> Sequence[TimedStep]:
+        """The steps of the scenario that have not started."""
+        return self.scenario.steps[sum(action.is_planned for action in self.actions) :]
+
+    @property
     def planned(self) -> list[dict[str, object]]:
         """Return the remaining scenario steps and pending user actions, as JSON for the page."""
         steps: list[dict[str, object]] = [
@@ -104,9 +111,13 @@ class Stage:
                 "text": step.planned_text(),
                 "waits": step.waiting("it"),
             }
-            for step in self.scenario.steps[sum(action.is_planned for action in self.actions) :]
+            for step in self.steps_left
         ]
         return [*steps, *map(action_json, self.coming)]
+
+    def result_so_far(self) -> Result:
+        """Return the result with the checks that are decided. The cluster must be open."""
+        return result_so_far(self.run)
 
     def cuts(self) -> Cuts:
         """Return the links that are cut now."""

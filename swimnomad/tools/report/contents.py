@@ -5,10 +5,8 @@ fields. What the result lacks is derived from the lines if they can tell, and is
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import get_args
-
-import msgspec
 
 from swimnomad.base.prose import plural, times
 from swimnomad.base.quantiles import nearest_rank
@@ -16,11 +14,12 @@ from swimnomad.scenario.expect.flap_text import describe_cause, describe_fault
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.messages import OperationOutcome
 from swimnomad.scenario.results.measures import Quantity
-from swimnomad.scenario.results.result import Detection, declared_figures
+from swimnomad.scenario.results.result import Detection
 from swimnomad.scenario.results.topics import NOTABLE_OUTAGE
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.report.effects import Effect, effects_of, show_range
+from swimnomad.tools.report.figures import drawn_lanes, field_of, shown_figures
 from swimnomad.tools.report.record import LeadsLine, OperationLine, RunRecord, SuspicionLine
 from swimnomad.tools.report.recorder import OPERATIONS_MAX
 from swimnomad.tools.report.replay import Replay, names_of
@@ -33,25 +32,6 @@ Json = dict[str, object]
 def contents_of(record: RunRecord) -> Json:
     """Return the contents of a report, as `page/main.js` expects them."""
     return _Contents(record).to_json()
-
-
-def figures_in(result: Mapping[str, object]) -> Iterator[tuple[str, str]]:
-    """Yield the title and the text of each figure that a record's result has."""
-    has_membership = result.get("has_membership", True)
-    for field, figure in declared_figures().items():
-        is_whole = figure.quantity.is_whole
-        value = _field_of(result, field, int) if is_whole else _field_of(result, field, float)
-        if value is not None and value >= figure.shown_from and (value or has_membership):
-            is_bound = bool(result.get(figure.lower_bound))
-            yield figure.title, show_figure(value, figure.quantity, is_lower_bound=is_bound)
-
-
-def _field_of[Field](result: Mapping[str, object], name: str, kind: type[Field]) -> Field | None:
-    """Return a field of a result, or None if it is missing or invalid."""
-    try:
-        return msgspec.convert(result.get(name), kind)
-    except msgspec.ValidationError:
-        return None
 
 
 class _Contents:
@@ -74,6 +54,7 @@ class _Contents:
         return {
             "summary": self._field("summary", list[str]) or list(self._summary()),
             "figures": list(self._figures()),
+            "lanes": drawn_lanes(self._result),
             "incidents": [self._incident(effect) for effect in self._effects],
             "flaps": [self._flap(flap) for flap in self._flaps],
             "areFlapsEstimated": not self._has_flaps,
@@ -83,12 +64,12 @@ class _Contents:
         }
 
     def _field[Field](self, name: str, kind: type[Field]) -> Field | None:
-        return _field_of(self._result, name, kind)
+        return field_of(self._result, name, kind)
 
     def _figures(self) -> Iterator[tuple[str, str]]:
         if not self._has_flaps and self._numbers:
             yield "Flaps (estimated)", str(sum(not flap.across_partition for flap in self._flaps))
-        yield from figures_in(self._result)
+        yield from shown_figures(self._result)
 
     def _incident(self, effect: Effect) -> Json:
         incident, at = effect.incident, effect.recovered_at
@@ -156,20 +137,15 @@ class _Contents:
     def _operations(self) -> Json:
         lines = [line for line in self._lines if isinstance(line, OperationLine)]
         longest = self._outages("write_outages") or []
-        outages = self._outages("notable_write_outages")
         sentences = list(self._describe_outages(longest))
-        if outages is None:
-            outages = [outage for outage in longest if outage.outage_s >= NOTABLE_OUTAGE]
-            sentences += ["This record has only the longest outage of each step."] * bool(outages)
+        has_only_longest = self._outages("notable_write_outages") is None
+        if has_only_longest and any(one.outage_s >= NOTABLE_OUTAGE for one in longest):
+            sentences.append("This record has only the longest outage of each step.")
         if len(lines) >= OPERATIONS_MAX:
             sentences.append(f"The record holds only the first {OPERATIONS_MAX:,} operations.")
         return {
             "text": " ".join(sentences),
             "rows": [_operations_row(action, lines) for action in ("write", "read")],
-            "outages": [
-                {"from": one.start_s, "to": one.start_s + one.outage_s, "length": _length(one)}
-                for one in outages
-            ],
         }
 
     def _outages(self, name: str) -> list[WriteOutage] | None:

@@ -12,8 +12,10 @@ from swimnomad.tools.report.axes import Axis, Plot
 from swimnomad.tools.report.line_chart import FRAME, path_chart
 from swimnomad.tools.report.markup import tag
 
-Curve = Sequence[float | None]
-"""The `times_s` of a `Spread`."""
+Curve = Sequence[tuple[float, float]]
+"""Times in ascending order, each with the fraction that knew by then."""
+P99_FIELDS = {"update_spread": "update_p99_s"}
+"""The figure with the time to 99%, for the spreads whose summary quotes it."""
 TITLES = {
     "event_spread": ("Nodes that have received an event", "time since it was sent"),
     "update_spread": ("Peers that have received an update", "time since it was sent"),
@@ -41,10 +43,21 @@ def spread_charts(result: Mapping[str, object]) -> list[Element]:
     charts = []
     for field in TITLES:
         with suppress(msgspec.ValidationError):
-            curve = msgspec.convert(result.get(field), Spread).times_s
-            if all(0 <= (time or 0) <= SPREAD_SECONDS_MAX for time in curve):
+            times = msgspec.convert(result.get(field), Spread).times_s
+            p99 = msgspec.convert(result.get(P99_FIELDS.get(field, "")), float | None)
+            curve = curve_of(times, p99)
+            if all(0 <= time <= SPREAD_SECONDS_MAX for time, _ in curve):
                 charts.append(epidemic_chart(field, {"": curve}))
     return charts
+
+
+def curve_of(times: Sequence[float | None], p99: float | None = None) -> Curve:
+    """Return the curve with the `times_s` of a `Spread`, and with the time to 99% if it is known.
+
+    Without that point, the curve would stay at 95% for the whole tail.
+    """
+    points = [(time, number / len(times)) for number, time in enumerate(times, 1)]
+    return sorted((time, fraction) for time, fraction in (*points, (p99, 0.99)) if time is not None)
 
 
 def epidemic_chart(field: str, curves: Mapping[str, Curve]) -> Element:
@@ -53,7 +66,7 @@ def epidemic_chart(field: str, curves: Mapping[str, Curve]) -> Element:
     shown = dict(list(curves.items())[:CURVES_MAX])
     if len(shown) < len(curves):
         caption += f" (the first {len(shown)} of {len(curves):,} combinations)"
-    longest = max([SHORTEST_AXIS, *(time or 0.0 for curve in shown.values() for time in curve)])
+    longest = max([SHORTEST_AXIS, *(time for curve in shown.values() for time, _ in curve)])
     across = Axis.up_to(longest, TICKS_MAX, show_seconds, axis_title)
     plot = Plot(FRAME, across, Axis.up_to(1.0, 2, "{:.0%}".format))
     paths = {
@@ -67,9 +80,5 @@ def epidemic_chart(field: str, curves: Mapping[str, Curve]) -> Element:
 
 def _staircase(curve: Curve, plot: Plot) -> str:
     """Return an SVG path, which stays below 100% if some nodes never knew."""
-    steps = (
-        f"H{plot.x(time):.1f}V{plot.y(number / len(curve)):.1f}"
-        for number, time in enumerate(curve, 1)
-        if time is not None
-    )
+    steps = (f"H{plot.x(time):.1f}V{plot.y(fraction):.1f}" for time, fraction in curve)
     return f"M{FRAME.left},{FRAME.floor}{''.join(steps)}H{FRAME.right}"

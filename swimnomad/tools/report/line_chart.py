@@ -1,14 +1,17 @@
-"""A chart with a few lines, drawn as static SVG."""
+"""A chart with a few lines or lanes, drawn as static SVG."""
 
 from collections.abc import Mapping, Sequence
 from xml.etree.ElementTree import Element
 
 from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.markup import tag
+lazy from swimnomad.tools.report.figures import DrawnLane
 
 Points = Sequence[tuple[float, float]]
 FRAME = Frame(400, 170, left=62, right=378, top=10, floor=128)
 """Narrow enough that a phone shows the labels at nearly their full size."""
+ROW = 14
+"""The height of one row of a lane, in pixels."""
 
 
 def line_chart(
@@ -46,6 +49,30 @@ def path_chart(
     ]
     legend = tag("p", *labels, class_="key") if labels else None
     return tag("figure", tag("figcaption", caption), drawing, legend, class_="epidemic")
+
+
+def lane_chart(lanes: Sequence[DrawnLane], across: Axis, end: float) -> Element:
+    """Draw the periods of some lanes. Those that have not ended last until `end`."""
+    floor = FRAME.top + sum((lane.rows + 1) * ROW for lane in lanes)
+    plot = Plot(FRAME._replace(height=floor + 26, left=84, floor=floor), across, Axis(0, 1, {}))
+    parts, top = list(plot.axes(has_columns=True)), FRAME.top + ROW / 2
+    for lane in lanes:
+        parts.append(tag("text", lane.label, class_="tick name", x=plot.frame.left - 6, y=top + 10))
+        for period in lane.periods:
+            left, right = plot.x(period.start), plot.x(end if period.end is None else period.end)
+            bar = tag(
+                "rect",
+                tag("title", f"{period.text}, {period.length}"),
+                class_="outage" if lane.is_outage else "degraded",
+                x=left,
+                y=top + period.row * ROW,
+                width=max(right - left, 1),
+                height=ROW - 2,
+            )
+            parts.append(bar)
+        top += (lane.rows + 1) * ROW
+    drawing = plot.picture(*parts, role="img", description="Timeline of the periods")
+    return tag("figure", drawing, class_="epidemic")
 
 
 def _path(points: Points) -> str:

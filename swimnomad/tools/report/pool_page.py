@@ -12,14 +12,14 @@ from swimnomad.scenario.results.check_text import CHECK_STATUS
 from swimnomad.scenario.results.result import Result, result_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.axes import Axis
-from swimnomad.tools.report.contents import figures_in
 from swimnomad.tools.report.epidemic import spread_charts
-from swimnomad.tools.report.line_chart import line_chart
+from swimnomad.tools.report.figures import DrawnLane, drawn_lanes, shown_figures
+from swimnomad.tools.report.line_chart import lane_chart, line_chart
 from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.report.record import CheckLine, PoolLine, RunRecord, StepLine
 
-STEPS_MAX = 50
-"""Maximum number of steps in the table."""
+ROWS_MAX = 50
+"""Maximum number of steps or periods in a table."""
 VALUE_MAX = 1e15
 """Limit on the values of a chart, since a record may come from anywhere."""
 _LOOKS = {"passed": "good", "failed": "bad", "unknown": "unknown"}
@@ -38,7 +38,7 @@ def pool_page(record: RunRecord, style: str) -> str:
         result = result_of(fields)
     title = header.scenario or "Unnamed run"
     about = f"{plural(header.nodes, 'node')} on the model, seed {header.seed}"
-    figures = (tag("div", tag("dt", name), tag("dd", text)) for name, text in figures_in(fields))
+    figures = (tag("div", tag("dt", name), tag("dd", text)) for name, text in shown_figures(fields))
     return document(
         title,
         style,
@@ -49,6 +49,7 @@ def pool_page(record: RunRecord, style: str) -> str:
             _summary(result) if result else tag("p", "The run has no result.", class_="bad"),
         ),
         _section("Charts", tag("div", *_charts(record), *spread_charts(fields), class_="charts")),
+        _section("Outages and unhealthy periods", *_periods(record, drawn_lanes(fields))),
         _section("Failures", *_failures(record)),
         _section("Figures", tag("dl", *figures)),
         _section("Queues", _queues(result) if result else None),
@@ -60,7 +61,7 @@ def pool_page(record: RunRecord, style: str) -> str:
 def _section(title: str, *parts: Element | None) -> Element | None:
     if all(part is None or not len(part) for part in parts):
         return None
-    return tag("section", tag("h2", title), *parts, id=title.lower())
+    return tag("section", tag("h2", title), *parts, id=title.split()[0].lower())
 
 
 def _summary(result: Result) -> Element:
@@ -115,6 +116,20 @@ def _charts(record: RunRecord) -> Iterator[Element]:
     yield chart("Stale entries in the member lists", stale, 0.0004, "{:g}%".format)
     sent = {"": (0, [sample.bytes / 1000 for sample in samples])}
     yield chart("Traffic that each node sends", sent, 0.1, "{:,g} kB/s".format)
+
+
+def _periods(record: RunRecord, lanes: Sequence[DrawnLane]) -> Iterator[Element]:
+    """Yield the lanes of the features, as a chart and as a table."""
+    if not (lanes and record.ending):
+        return
+    across = Axis.up_to(_bounded(record.ending.end), 6, show_seconds)
+    yield lane_chart(lanes, across, record.ending.end)
+    periods = [(period, lane.label) for lane in lanes for period in lane.periods]
+    periods.sort(key=lambda pair: pair[0].start)
+    rows = [(show_seconds(one.start), one.length, label, one.text) for one, label in periods]
+    yield table(("Start", "Duration", "Lane", "Problem"), rows[:ROWS_MAX])
+    if rows[ROWS_MAX:]:
+        yield tag("p", f"The record has {len(rows) - ROWS_MAX:,} more.", class_="faint")
 
 
 def _failures(record: RunRecord) -> Iterator[Element]:
@@ -209,7 +224,7 @@ def _steps(record: RunRecord) -> Iterator[Element]:
     )
     if steps:
         yield table(
-            ("Time", "Step"), [(show_seconds(one.time), one.text) for one in steps[:STEPS_MAX]]
+            ("Time", "Step"), [(show_seconds(one.time), one.text) for one in steps[:ROWS_MAX]]
         )
-        more = f" The record has {len(steps) - STEPS_MAX:,} more." if steps[STEPS_MAX:] else ""
+        more = f" The record has {len(steps) - ROWS_MAX:,} more." if steps[ROWS_MAX:] else ""
         yield tag("p", f"The marks below the charts are the starts of steps.{more}", class_="faint")

@@ -9,7 +9,8 @@ from math import prod
 from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
+from swimnomad.tools.batch.measures import NEVER
+from swimnomad.tools.report.epidemic import P99_FIELDS, TITLES, curve_of, epidemic_chart
 from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.sweep.charts import BARS_LEGEND, MAPS_MAX, Picture, draw
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
@@ -95,7 +96,9 @@ def _epidemics(table: SweepTable, varied: Mapping[str, str]) -> Iterator[Element
         for combination in table.combinations:
             if field in combination.spreads:
                 values = (f"{name}={combination.settings[key]}" for key, name in varied.items())
-                curves[" ".join(values)] = combination.spreads[field]
+                p99 = combination.measures.get(P99_FIELDS.get(field, ""))
+                time = p99.value if p99 and p99.value < NEVER else None
+                curves[" ".join(values)] = curve_of(combination.spreads[field], time)
         if curves:
             yield epidemic_chart(field, curves)
 

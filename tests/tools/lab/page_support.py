@@ -138,7 +138,8 @@ class LabTab:
 
     async def click_button(self, words: str) -> None:
         """Wait until the button with this label is enabled, and click it."""
-        await self.tab.until(f"{button(words)} && !{button(words)}.disabled")
+        is_enabled = f"!{button(words)}.matches(':disabled, [aria-disabled=true]')"
+        await self.tab.until(f"{button(words)} && {is_enabled}")
         await self.click(button(words))
 
     async def type_into(self, selector: str, text: str) -> None:
@@ -217,7 +218,8 @@ async def open_lab(
             await tab.until(f"document.querySelectorAll('[data-node]').length === {nodes}")
             lab = LabTab(tab)
             # The last of the initial events.
-            await lab.reads("#history", scenario.steps[0].word if scenario.steps else "None.")
+            first = scenario.steps[0].planned_text().split()[0] if scenario.steps else "None."
+            await lab.reads("#history", first)
             await lab.resize(*SCREEN)
             yield lab
             assert not tab.complaints

@@ -165,8 +165,10 @@ async def test_rerun_with_different_settings(lab: Lab, autojump_clock: MockClock
     assert end["end"] == pytest.approx(before, abs=0.1)
     figures = answer["summary"]
     assert figures["changed"] == [["suspicion_mult", "3", "12"]]
-    assert figures["before"]["flaps"] == 0
-    assert figures["before"]["detection_s"] * 2 < (figures["after"]["detection_s"] or 99)
+    rows = {title: values for title, *values in figures["figures"]}
+    assert rows["Flaps"] == ["0", "0"]
+    before, after = (float(text.strip("– s") or 99) for text in rows["Median detection time"])
+    assert before * 2 < after
     await lab.post("settings", overrides={"probe_interval": "2s"}, profile="lan", seed=5)
     settings = news(lab.tab())["begin"]["settings"]
     assert lab.session.stage.scenario.cluster.overrides == {"probe_interval": 2}

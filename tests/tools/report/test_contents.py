@@ -50,8 +50,8 @@ def test_every_notable_write_outage_is_listed_and_drawn(tmp_path):
     assert len(outages) == result.write_outage_count > len(result.write_outages) == 1
     assert sum(one.outage_s for one in outages) == pytest.approx(result.write_outage_total_s)
     assert max(one.length_s for one in result.leaderless_periods) == result.leaderless_s
-    drawn = contents_of(read_record(tmp_path / "record"))["operations"]["outages"]
-    assert [one["from"] for one in drawn] == [one.start_s for one in outages]
+    (lane,) = contents_of(read_record(tmp_path / "record"))["lanes"]
+    assert [period.start for period in lane.periods] == [one.start_s for one in outages]
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])

@@ -33,7 +33,10 @@ const SENTENCES = {
   "node-recovered": ({ node }) => `${node} is no longer suspected`,
   "suspicion-ended": ({ node, outcome, left, confirmations }) =>
     `${node} ${ENDINGS[outcome]?.(left) ?? outcome}, ${count(confirmations, "confirmation")}`,
-  "self-refuted": ({ node, claim, accuser }) => `${node} refutes ${accuser}'s ${claim} message`,
+  "self-refuted": ({ node, claim, accuser }) =>
+    accuser === node // A member list names no accuser.
+      ? `${node} corrects its entry in a peer's list`
+      : `${node} refutes ${accuser}'s ${claim} message`,
   "name-conflict": ({ node, existing, other }) => `${existing} and ${other} both claim to be ${node}`,
   "user-event": (event) => `event ${event.name}${payload(event.payload)}`,
   query: (event) => `query ${event.name}${payload(event.payload)}`,

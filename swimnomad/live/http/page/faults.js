@@ -1,6 +1,6 @@
 // Actions on this agent: link faults, force-leave and leave. Each asks for confirmation.
 
-import { order } from "./api.js";
+import { Refused, order } from "./api.js";
 import { html } from "./draw.js";
 import { put } from "./members.js";
 import { visible } from "./record.js";
@@ -93,6 +93,7 @@ export class Faults {
     this.others = "";
     this.buttons = html("p", { class: "tools" });
     this.trouble = html("p", { class: "bad", role: "status" });
+    this.isUnanswered = false; // whether `trouble` is about a request without a response
     this.list = html("div");
     this.changed = changed;
     place.append(this.buttons, this.trouble, this.list);
@@ -115,11 +116,18 @@ export class Faults {
     put(this.list, this.inForce(Object.entries(faults), nameOf));
   }
 
+  /** Remove the error of an action that found the agent unreachable. */
+  noteReconnection() {
+    if (this.isUnanswered) this.trouble.textContent = "";
+  }
+
   button(label, act) {
     const onclick = async () => {
       this.trouble.textContent = "";
       await act().catch((error) => {
-        this.trouble.textContent = visible(`${label}: ${error.message}`);
+        this.isUnanswered = !(error instanceof Refused);
+        const problem = this.isUnanswered ? "the agent did not answer" : error.message;
+        this.trouble.textContent = visible(`${label}: ${problem}`);
       });
       this.changed();
     };

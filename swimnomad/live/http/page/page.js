@@ -186,6 +186,7 @@ async function stay() {
   await cluster.refresh();
   if (cluster.pool.error) throw cluster.pool.error;
   history.setAnswering(true);
+  faults.noteReconnection();
   while (!isOver(cluster.pool)) {
     try {
       if (cluster.pool.value.isServer) {

@@ -61,17 +61,11 @@ class PoolSampler:
         return peers
 
     def _stale(self) -> float:
-        """Return the fraction of wrong entries, from the loops' totals for each subject."""
-        cluster, lives = self._cluster, self._nodes.lives
-        in_flux, is_live = cluster.lists.in_flux(), cluster.is_live
-        without_roster = np.count_nonzero(is_live & ~cluster.members["has_roster"])
-        wrong = without_roster * np.count_nonzero(is_live & ~in_flux)
-        subjects = 0
+        """Return the fraction of wrong entries, in the lists that decide convergence."""
+        observers, wrong, entries = where(self._nodes.running), 0, 0
         for life, allowed in CORRECT.allowed.items():
-            has_life = lives == LIVES.index(life)
-            subjects += int(np.count_nonzero(has_life))
-            tracked = where(has_life & in_flux)
-            for status, name in enumerate(STATUS_NAMES):
-                if name not in allowed:
-                    wrong += cluster.lists.count_listing(tracked, status).sum()
-        return float(wrong / (cluster.state.live * subjects or 1))
+            subjects = where(self._nodes.lives == LIVES.index(life))
+            bits = np.full(len(subjects), status_bits(allowed), np.uint8)
+            wrong += int(self._cluster.lists.count_other(observers, subjects, bits).sum())
+            entries += len(observers) * len(subjects)
+        return wrong / (entries or 1)

@@ -16,6 +16,16 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.world import World
 
 
+def queues_of(member: SerfNode, *, has_serf: bool) -> dict[QueueName, TransmitLimitedQueue]:
+    """Return the gossip queues that a node's product uses."""
+    queues: dict[QueueName, TransmitLimitedQueue] = {"broadcasts": member.swim.queue}
+    if has_serf:
+        queues |= {"intents": member.queues.intents, "events": member.queues.events}
+    elif member.updates is not None:
+        queues["updates"] = member.updates.queue
+    return queues
+
+
 class QueueWatch:
     """Watches the queues of one simulated cluster."""
 
@@ -33,12 +43,7 @@ class QueueWatch:
     def follow(self, node: str, member: SerfNode, *, has_serf: bool) -> None:
         """Watch the queues of a node that is booting, in place of those of its previous member."""
         self.forget(node)
-        queues: dict[QueueName, TransmitLimitedQueue] = {"broadcasts": member.swim.queue}
-        if has_serf:
-            queues |= {"intents": member.queues.intents, "events": member.queues.events}
-        elif member.updates is not None:
-            queues["updates"] = member.updates.queue
-        for name, queue in queues.items():
+        for name, queue in queues_of(member, has_serf=has_serf).items():
             if name not in self._busy:
                 self._busy[name], self._reported[name] = {}, 0
                 self._emit(QueueTrimmed(self._world.now, name, 0))

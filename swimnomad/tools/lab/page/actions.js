@@ -1,5 +1,6 @@
 // Buttons and keys for the faults that can be applied to the selected nodes.
 
+import { actionButton, setEnabled } from "./buttons.js";
 import { html } from "./draw.js";
 import { stateAt, visible } from "./record.js";
 import { StepForm } from "./step_form.js";
@@ -67,11 +68,7 @@ export class Actions {
   makeButton(action) {
     const { word, label, key, field, value, unit } = action;
     const data = { "data-key": key.toUpperCase(), "data-part": `button ${word}` };
-    const button = html(
-      "button",
-      { type: "button", onclick: () => this.do(action), ...data },
-      label,
-    );
+    const button = actionButton(label, () => this.do(action), data);
     const entry = { action, button, whole: button };
     if (field) {
       const name = `${label} in ${unit}`;
@@ -83,7 +80,9 @@ export class Actions {
   }
 
   addKeys(keys) {
-    for (const action of ACTIONS) keys.add(action.key, () => this.canDo(action) && this.do(action));
+    for (const action of ACTIONS) {
+      keys.add(action.key, ({ repeat }) => !repeat && this.canDo(action) && this.do(action));
+    }
     keys.add("a", () => this.selectAll());
     keys.add("escape", () => this.selection.set([]));
     keys.list(["Click", "Enter"], "Select a node. With Shift, add it to the selection.");
@@ -147,6 +146,6 @@ export class Actions {
     this.title.textContent =
       names.length > 2 ? `${names.length} nodes` : listed(names) || "Select a node";
     this.title.title = listed(names, 20);
-    for (const { action, button } of this.buttons) button.disabled = !this.canDo(action);
+    for (const { action, button } of this.buttons) setEnabled(button, this.canDo(action));
   }
 }

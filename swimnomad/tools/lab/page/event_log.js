@@ -2,7 +2,7 @@
 
 import { html } from "./draw.js";
 import { doubtsAt, isGoneAt, isInitialLeader, nameOf, stateAt, visible } from "./record.js";
-import { clock, count, listed } from "./words.js";
+import { clock, count, listed, refutation } from "./words.js";
 
 const MAX_ENTRIES = 200;
 const BY_NAME = new Intl.Collator("en", { numeric: true });
@@ -55,8 +55,10 @@ export class EventLog {
         return this.describeLife(at, ...fields);
       case "refutes": {
         const [node, , accuser, incarnation] = fields;
-        const verb = accuser === node ? "rejoins" : "refutes";
-        return [{ text: `${name(node)} ${verb} with incarnation ${incarnation}` }];
+        const refuted = run.nodes[node].refutes.find((one) => one.at === at);
+        const isPlain = accuser !== node || !refuted;
+        const text = isPlain ? `refutes with incarnation ${incarnation}` : refutation(refuted);
+        return [{ text: `${name(node)} ${text}` }];
       }
       case "leads": {
         const [node, term] = fields;

@@ -19,6 +19,7 @@ export class ActionHistory {
       ...undone.map((action) => this.row(action, "undone")),
       ...planned.map((action) => this.row(action, "planned")),
     ];
+    if (this.list.contains(document.activeElement)) this.list.focus(); // Its buttons are replaced.
     this.list.replaceChildren(...(rows.length ? rows : [html("li", { class: "faint" }, "None.")]));
     // Scroll only this list: scrollIntoView would move the page on narrow screens.
     if (done.length) this.list.scrollTop = done.at(-1).offsetTop - done[0].offsetTop;

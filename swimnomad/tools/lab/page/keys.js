@@ -12,7 +12,7 @@ export class Keys {
     addEventListener("keydown", (event) => this.press(event));
   }
 
-  /** Bind a key. `act` returns false if the action is currently unavailable. */
+  /** Bind a key. `act(event)` returns false if the action is currently unavailable. */
   add(key, act) {
     if (!this.known.has(key)) this.known.set(key, []);
     this.known.get(key).push(act);
@@ -28,7 +28,7 @@ export class Keys {
     const isField = target.matches?.(FIELDS) && target.type !== "range";
     if (isField || (key === " " && target.matches?.(PRESSED))) return;
     const acts = this.known.get(key.toLowerCase()) ?? [];
-    if (acts.some((act) => act() !== false)) event.preventDefault();
+    if (acts.some((act) => act(event) !== false)) event.preventDefault();
   }
 
   /** Create the panel that lists all shortcuts. */

@@ -183,7 +183,7 @@ let scenarioName = null;
 let summary = null;
 world.on(
   "begin",
-  ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay } }) => {
+  ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay, has_serf: hasSerf } }) => {
     const isSameCluster = scenario === scenarioName;
     scenarioName = scenario;
     selection.set([...selection.numbers].filter((number) => isSameCluster && number < nodes));
@@ -191,6 +191,7 @@ world.on(
     const size = count(nodes, backend === "sim" ? "simulated node" : "real agent");
     $("about").textContent =
       scenario && scenario !== "lab" ? `${visible(scenario)}, ${size}` : size;
+    $("user-kind").textContent = hasSerf ? "Serf" : "updates";
     $("reset").hidden = $("kinds").hidden = !canReplay;
   },
 );
@@ -208,7 +209,7 @@ world.on("summary", (latest) => {
   summary = latest;
   showCounts($("counts"), summary, world);
   showResultSummary($("sentences"), summary);
-  if (summary.leaderless_periods?.length) drawChartsIfDue(true);
+  if (summary.leaderless_periods?.length || summary.lanes.length) drawChartsIfDue(true);
 });
 world.on("progress", ({ share }) => {
   $("progress").hidden = share === null;

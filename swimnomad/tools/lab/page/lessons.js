@@ -1,5 +1,6 @@
 // Guided lessons. The server stops at each pause point; the page explains and highlights it.
 
+import { actionButton, setEnabled } from "./buttons.js";
 import { html, withCode } from "./draw.js";
 import { visible } from "./record.js";
 import { ask } from "./server.js";
@@ -19,14 +20,12 @@ export class Lessons {
       hidden: true,
       onchange: () => this.start(this.menu.value || null),
     });
-    const button = (label, onclick, more) =>
-      html("button", { type: "button", onclick, ...more }, label);
     this.title = html("h2", {});
     this.counter = html("span", { class: "faint" });
     this.text = html("p", { id: "lesson-text", "aria-live": "polite" });
     this.notice = html("p", { id: "lesson-notice", role: "status" });
-    this.back = button("Back", () => act("/api/lesson/previous"));
-    this.next = button("", () => this.proceed(), { id: "lesson-next", class: "primary" });
+    this.back = actionButton("Back", () => act("/api/lesson/previous"));
+    this.next = actionButton("", () => this.proceed(), { id: "lesson-next", class: "primary" });
     this.list = offer.appendChild(html("div", {}));
     panel.append(
       html("div", { class: "title" }, this.title, this.counter),
@@ -100,8 +99,8 @@ export class Lessons {
     this.panel.classList.toggle("is-running", isRunning);
     this.panel.classList.toggle("is-on-hold", isOnHold);
     this.showNotice(this.position.notice);
-    this.back.disabled = number === 0 && isAtStep;
-    this.next.disabled = isRunning;
+    setEnabled(this.back, number > 0 || !isAtStep);
+    setEnabled(this.next, !isRunning);
     this.next.textContent = this.nextLabel(isRunning);
     this.highlight(isAtStep || request ? step : null);
   }

@@ -81,10 +81,10 @@ export class NodeDetails {
     if (this.node() && node !== this.node()) this.look(); // The selection has changed.
   }
 
-  show({ life, table, suspicions, health, queue, ltime, log, messages, url }) {
+  show({ life, table, suspicions, health, queues, ltime, log, messages, url }) {
     const facts = [
       [health, (score) => `health score ${score}`],
-      [queue, (length) => `queue ${length}`],
+      [queues, describeQueues],
       [ltime, (time) => `Lamport time ${time}`],
     ];
     this.facts.textContent =
@@ -110,6 +110,14 @@ export class NodeDetails {
       }),
     );
   }
+}
+
+function describeQueues(depths) {
+  const busy = Object.entries(depths).filter(([, depth]) => depth);
+  const texts = busy.map(([kind, depth]) => count(depth, kind.slice(0, -1)));
+  if (texts.length) return `${texts.join(", ")} queued`;
+  const kinds = Object.keys(depths);
+  return kinds.length > 1 ? "nothing queued" : `no ${kinds[0]} queued`;
 }
 
 /** Describe a node that reports no figures of swimnomad's gossip. */

@@ -128,6 +128,19 @@ class ComparedTimeline extends Timeline {
     return Math.max(...this.namesakes.get(name).map((node) => super.weight(node)));
   }
 
+  /** Return the lanes of all runs, each with the same height in both timelines. */
+  periodLanes() {
+    const all = this.runs.flatMap(({ lanes }) => lanes);
+    return [...Map.groupBy(all, ({ label }) => label)].map(([label, namesakes]) => ({
+      ...(this.run.lanes.find((lane) => lane.label === label) ?? { label, periods: [] }),
+      rows: Math.max(...namesakes.map(({ rows }) => rows)),
+    }));
+  }
+
+  comparedRuns() {
+    return this.runs;
+  }
+
   lanesTop() {
     return Math.max(...this.runs.map(({ steps }) => placeSteps(steps, this.scale).height));
   }

@@ -16,6 +16,7 @@ export class Save {
     this.revision = 0; // the server's session revision; 0 if the user changed nothing
     this.savedRevision = 0;
     this.undone = 0; // number of actions that a rewind has undone
+    this.stepsLeft = 0; // number of the scenario's steps that have not run yet
     this.file = null; // a promise of { name, text, revision }, or of null after an error
     this.name = html("input", {
       value: DEFAULT_NAME,
@@ -50,16 +51,22 @@ export class Save {
       ),
     );
     document.body.append(this.dialog);
-    world.on("actions", ({ revision, actions }) => {
+    world.on("actions", ({ revision, actions, planned }) => {
       this.revision = revision;
       this.undone = actions.filter((action) => action.is_undone).length;
+      this.stepsLeft = planned.filter((step) => "waits" in step).length;
     });
   }
 
   open() {
-    const actions = count(this.undone, "undone action");
-    this.omitted.textContent = `The file omits ${actions}. Press Redo first to save every action.`;
-    this.omitted.hidden = !this.undone;
+    const [actions, steps] = [count(this.undone, "undone action"), count(this.stepsLeft, "step")];
+    this.omitted.textContent = [
+      this.undone && `The file omits ${actions}. Press Redo first to save every action.`,
+      this.stepsLeft && `The scenario has ${steps} left. Steps that have not run are not saved.`,
+    ]
+      .filter(Boolean)
+      .join(" ");
+    this.omitted.hidden = !this.omitted.textContent;
     this.showCommand();
     this.show(null, "Verifying the checks…");
     this.dialog.showModal();

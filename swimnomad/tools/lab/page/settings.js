@@ -1,21 +1,14 @@
 // Gossip settings: replay the session with other values, to compare with it or replace it.
 
+import { actionButton, setEnabled } from "./buttons.js";
 import { html, withCode } from "./draw.js";
 import { Comparison } from "./panels.js";
 import { readRecord, visible } from "./record.js";
 import { tell } from "./server.js";
 import { makeTable } from "./table.js";
-import { clock, size, span } from "./words.js";
+import { clock } from "./words.js";
 
-const FIGURES = [
-  ["flaps", "Flaps", String],
-  ["detection_s", "Median detection time", span],
-  ["false_positives", "False positives", String],
-  ["close_calls", "Close calls", String],
-  ["closest_call_s", "Time left at the closest call", span],
-  ["messages", "Messages sent", (number) => number.toLocaleString("en")],
-  ["bytes", "Bytes sent", size],
-];
+const CONTROLS = "button, input, select";
 const COLUMNS = ["Current settings", "New settings"];
 
 export class Settings {
@@ -29,12 +22,12 @@ export class Settings {
     this.revision = 0;
     const button = (label, onclick, more) =>
       html("button", { type: "button", onclick, ...more }, label);
-    this.toggle = button("Settings", () => this.setOpen(panel.hidden), {
+    this.toggle = button("Settings", () => this.openOrClose(), {
       "aria-expanded": "false",
     });
     this.fields = html("div", { class: "fields" });
     this.compareButton = html("button", {}, "Compare");
-    const apply = button("Apply", () => this.apply(), { "data-part": "button apply" });
+    const apply = actionButton("Apply", () => this.apply(), { "data-part": "button apply" });
     const help = "Both replay the session with these values. Apply continues from there.";
     this.outcome = html("div", { id: "outcome" });
     panel.append(
@@ -58,6 +51,7 @@ export class Settings {
       ),
       this.outcome,
     );
+    panel.addEventListener("keydown", (event) => this.press(event));
     world.on("begin", () => {
       if (this.isApplying) this.setOpen(false);
       this.isApplying = false;
@@ -73,7 +67,27 @@ export class Settings {
     });
   }
 
+  openOrClose() {
+    this.setOpen(this.panel.hidden);
+    if (!this.panel.hidden) this.fields.querySelector(CONTROLS).focus();
+  }
+
+  /** Close the panel with Escape. Keep Tab inside it, because it covers the page's other parts. */
+  press(event) {
+    const controls = [...this.panel.querySelectorAll(CONTROLS)].filter((one) =>
+      one.checkVisibility(),
+    );
+    const ends = [controls.at(-1), controls[0]];
+    const [from, to] = event.shiftKey ? ends.toReversed() : ends;
+    if (event.key === "Escape") this.setOpen(false);
+    else if (event.key === "Tab" && event.target === from) to.focus();
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  }
+
   setOpen(isOpen) {
+    if (!isOpen && this.panel.contains(document.activeElement)) this.toggle.focus();
     this.panel.hidden = !isOpen;
     this.toggle.setAttribute("aria-expanded", isOpen);
     this.draw();
@@ -176,12 +190,13 @@ export class Settings {
 
   async compare(event) {
     event.preventDefault();
-    this.compareButton.disabled = true;
+    if (this.compareButton.ariaDisabled === "true") return;
+    setEnabled(this.compareButton, false);
     this.clearOutcome();
     this.outcome.append(html("p", { role: "status" }, "Replaying…"));
     const answer = await this.send("/api/again");
     if (answer) this.showOutcome(readRecord(answer.lines), answer.summary);
-    this.compareButton.disabled = false;
+    setEnabled(this.compareButton, true);
   }
 
   clearOutcome() {
@@ -194,16 +209,16 @@ export class Settings {
     this.outcome.append(html("p", { role: "alert", class: "bad" }, withCode(visible(message))));
   }
 
-  showOutcome(other, { before, after, changed }) {
-    const figures = FIGURES.map(([key, label, format]) => {
-      const values = [before[key], after[key]];
-      return { cells: [label, ...values.map((value) => (value === null ? "–" : format(value)))] };
-    });
+  showOutcome(other, { figures, lanes, changed }) {
+    const rows = figures.map((cells) => ({ cells: cells.map(visible) }));
     const settings = changed.map(([name, ...values]) => ({
       cells: [html("code", {}, name), ...values.map(visible)],
     }));
     // The current run may have advanced, so truncate it to the length of the other one.
-    this.comparison = new Comparison([{ ...this.world.run, end: other.end }, other], COLUMNS);
+    const runs = [this.world.run, other].map((run, column) => {
+      return { ...run, end: other.end, lanes: lanes[column] };
+    });
+    this.comparison = new Comparison(runs, COLUMNS);
     this.outcome.replaceChildren(
       html(
         "div",
@@ -213,7 +228,7 @@ export class Settings {
           { id: "changed" },
           settings.length ? makeTable(["Changed", ...COLUMNS], settings) : "No setting differs.",
         ),
-        makeTable([`After ${clock(other.end, 1)}`, ...COLUMNS], figures),
+        makeTable([`After ${clock(other.end, 1)}`, ...COLUMNS], rows),
       ),
       ...this.comparison.element,
     );

@@ -1,5 +1,6 @@
 // A form for any scenario step: a list of steps and a field for each argument.
 
+import { ignoreRepeats } from "./buttons.js";
 import { html } from "./draw.js";
 import { visible } from "./record.js";
 
@@ -15,7 +16,7 @@ export class StepForm {
     const form = html(
       "form",
       { onsubmit: (event) => this.submit(event) },
-      html("div", { class: "tools" }, this.word, html("button", {}, "Run step")),
+      html("div", { class: "tools" }, this.word, html("button", { onclick: ignoreRepeats }, "Run step")),
       this.about,
       this.fields,
     );

@@ -34,7 +34,7 @@ export class World {
     else if (world !== undefined && world !== this.number) return; // from a previous world
     else if (type === "lines") this.goOn(event);
     else if (type === "pace") this.setPace(event);
-    else if (type === "summary") this.run.leaderless = event.leaderless_periods;
+    else if (type === "summary") this.takeSummary(event);
     for (const act of this.listeners.get(type) ?? []) act(event);
   }
 
@@ -45,6 +45,10 @@ export class World {
     this.now = this.shown = 0;
     this.isFresh = true;
     Object.assign(this.cursor, { begin: 0, end: LEAST, from: 0, to: LEAST, at: 0 });
+  }
+
+  takeSummary({ leaderless_periods: leaderless, lanes }) {
+    Object.assign(this.run, { leaderless, lanes });
   }
 
   goOn({ now, lines }) {

@@ -25,3 +25,14 @@ export function drawIncidents(incidents, select) {
     ],
   }));
 }
+
+/** Return the table of the periods in the features' lanes, in order of their start. */
+export function drawPeriods(lanes, select) {
+  const periods = lanes
+    .flatMap(({ label, periods: its }) => its.map((period) => ({ label, ...period })))
+    .sort((one, other) => one.start - other.start);
+  const toRow = ({ label, start, length, text }) => ({
+    cells: [momentLink(clock(start), () => select(start)), length, label, visible(text)],
+  });
+  return makeLongTable(["Start", "Duration", "Lane", "Problem"], periods, toRow);
+}

@@ -8,7 +8,7 @@ import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
 import { html, withCode } from "./draw.js";
 import { drawFlaps, markFlaps } from "./flaps.js";
-import { drawIncidents, markRecoveries } from "./incidents.js";
+import { drawIncidents, drawPeriods, markRecoveries } from "./incidents.js";
 import { makeLongTable } from "./long_table.js";
 import { Messages } from "./messages.js";
 import { findMoments } from "./moments.js";
@@ -85,7 +85,7 @@ function showHead(run, summary) {
 }
 
 function drawFigures(figures) {
-  const pair = ([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value));
+  const pair = ([name, value]) => html("div", {}, html("dt", {}, visible(name)), html("dd", {}, value));
   return html("dl", {}, figures.map(pair));
 }
 
@@ -192,9 +192,9 @@ function showErrors(run) {
 }
 
 function start(run, contents) {
-  const { figures, incidents, flaps, operations } = contents;
+  const { figures, lanes, incidents, flaps, operations } = contents;
   const episodes = findEpisodes(run);
-  run.writeOutages = operations.outages;
+  run.lanes = lanes;
   markRecoveries(run, incidents);
   markFlaps(run, flaps);
   const [closest] = closeCalls(episodes);
@@ -209,6 +209,7 @@ function start(run, contents) {
   showHead(run, contents.summary);
   showSection("figures", figures, () => drawFigures(figures));
   showSection("faults", incidents, () => drawIncidents(incidents, select));
+  showSection("periods", lanes, () => drawPeriods(lanes, select));
   showSection("flaps", flaps, () => drawFlaps(contents, select));
   showSection("operations", run.operations, () => drawOperations(operations));
   $("operations-key").hidden = !run.operations.length;

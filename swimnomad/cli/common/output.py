@@ -25,6 +25,8 @@ STATUS_STYLES: Mapping[str, str] = {
     "initializing": "yellow",
     "down": "bold red",
 }
+WORD_MAX = 32
+"""The length of the longest word that a table never breaks."""
 PIPE_WIDTH = 10_000
 """Line width used to disable wrapping and truncation, such as in pipes."""
 TEXT_WIDTH = 80
@@ -85,16 +87,27 @@ def echo_table(
 
     As in `nomad`, long rows are left for the terminal to wrap, because an ID wrapped inside its
     column cannot be copied. Set `folds` to wrap inside the columns instead, which suits prose.
+    That breaks a word only if it is longer than `WORD_MAX`, even if the table then does not fit.
     """
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
     # Text, not str: rich would read `[x]` in a name as markup.
-    for heading in headings:
-        table.add_column(Text(printable(heading)), overflow="fold")
-    for row in rows:
-        table.add_row(*(Text(printable(cell)) if isinstance(cell, str) else cell for cell in row))
+    titles, *lines = (
+        [Text(printable(cell)) if isinstance(cell, str) else cell for cell in row]
+        for row in (headings, *rows)
+    )
+    widths = [_longest_word(column) for column in zip(titles, *lines, strict=True)]
+    for title, width in zip(titles, widths, strict=True):
+        table.add_column(title, overflow="fold", min_width=width if folds else None)
+    for line in lines:
+        table.add_row(*line)
     screen = console()
-    screen.width = result_width() if folds else PIPE_WIDTH
+    screen.width = max(result_width(), sum(widths) + 2 * len(widths)) if folds else PIPE_WIDTH
     screen.print(table)
+
+
+def _longest_word(cells: Iterable[Text]) -> int:
+    words = (word for cell in cells for word in cell.plain.split())
+    return min(max(map(len, words), default=0), WORD_MAX)
 
 
 def echo_pairs(pairs: Iterable[tuple[str, object]]) -> None:

@@ -12,6 +12,7 @@ from swimnomad.tools.batch.measures import (
     CONVERGENCE,
     MEASURES,
     UNKNOWN,
+    Measure,
     estimate,
     measures_with,
     own_figures,
@@ -22,7 +23,7 @@ from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
 PERCENTILES = (0.5, 0.9, 0.99)
 PLAIN_MEASURES = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
-"""The measures that get a line with only their median or mean."""
+"""The measures that get a line with only their mean, or their median and worst run."""
 LEGEND = "Ranges in parentheses are 95% confidence intervals."
 
 
@@ -101,7 +102,8 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
         if name == UNKNOWN or not measure.is_shown or max(runs.observed(name)) < measure.shown_from:
             continue
         value = show_number(estimate(runs.values(name), measure.quantity).value, measure.quantity)
-        yield f"{measure.label}: {value} {'in the median run' if measure.is_time else 'on average'}"
+        how = "in the median run" if measure.is_time else "on average"
+        yield f"{measure.label}: {value} {how}{_worst(measure, results)}"
     own = own_figures(results[0])
     for name, measure in measures_with(own).items():
         if name in own:
@@ -111,7 +113,8 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
                 measures.show_interval(found, measure.quantity),
             )
             how = "on average" if measure.quantity.is_whole else "in the median run"
-            yield f"{name}: {value} {how}" + ("" if interval == "–" else f" ({interval})")
+            how += "" if interval == "–" else f" ({interval})"
+            yield f"{name}: {value} {how}{_worst(measure, results)}"
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
         medians = [run.detection.p50_s for run in results if run.detection.p50_s is not None]
@@ -119,6 +122,17 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
             yield f"detection by the {title} peer, over runs:"
             for fraction in PERCENTILES:
                 yield f"  p{fraction * 100:g} {show_interval(percentile(values, fraction))}"
+            yield f"  worst {show_seconds(max(values))}"
+
+
+def _worst(measure: Measure, results: Sequence[Result]) -> str:
+    """Return the end of a line on a time, with its worst run; empty for any other measure."""
+    if not measure.is_time or len(results) == 1:
+        return ""
+    worst = max(results, key=measure.value)
+    if (value := measure.value(worst)) == measures.NEVER:
+        return f", and not observed with seed {worst.seed}"
+    return f", and {show_number(value, measure.quantity)} in the worst (seed {worst.seed})"
 
 
 def _percent(fraction: float) -> str:

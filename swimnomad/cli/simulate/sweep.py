@@ -248,9 +248,11 @@ def command(
         words += ["--time", write_duration(time_limit)] if is_given(context, "time_limit") else []
         with unwritten.deferred(report):
             if search is not None and limits is not None:
-                page = write_limit_report(report, search, limits, shlex.join(words))
-            else:  # Run reports need extra runs, so skip them after Ctrl-C.
-                page = write_report(report, sweep, jobs, shlex.join(words), has_pages=is_complete)
+                write = partial(write_limit_report, report, search, limits)
+            else:
+                write = partial(write_report, report, sweep)
+            # The reports of single runs need extra runs, so skip them after Ctrl-C.
+            page = write(jobs, shlex.join(words), has_pages=is_complete)
             _announce(page, open_browser=open_browser)
     unwritten.raise_any()
     if limits is not None:

@@ -3,7 +3,7 @@
 import csv
 import io
 import re
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import product
@@ -23,7 +23,7 @@ from swimnomad.cli.simulate.report_directory import INDEX
 from swimnomad.errors import UsageError
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
-from swimnomad.tools.sweep.limit.page import limit_page
+from swimnomad.tools.sweep.limit.page import limit_page, linked_runs
 from swimnomad.tools.sweep.limit.text import LEGEND as LIMIT_LEGEND
 from swimnomad.tools.sweep.limit.text import limit_rows
 from swimnomad.tools.sweep.outcomes import (
@@ -33,7 +33,7 @@ from swimnomad.tools.sweep.outcomes import (
     summary_rows,
 )
 from swimnomad.tools.sweep.page import sweep_page
-from swimnomad.tools.sweep.slowest import PAGES_MAX, SlowestRuns
+from swimnomad.tools.sweep.run_reports import PAGES_MAX, RunReports
 lazy from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
 lazy from swimnomad.scenario.spec.capabilities import DEFAULT
 lazy from swimnomad.tools.sweep.grid import Grid
@@ -44,6 +44,8 @@ lazy from swimnomad.tools.sweep.sweep import Sweep
 GAP = 2
 """Spaces between two columns."""
 Row = Mapping[str, CellValue]
+ReportedRun = tuple[tuple[str, ...], int, str]
+"""The values and the seed of a run that gets a report, and why it was chosen."""
 
 
 class SweepFiles:
@@ -270,49 +272,72 @@ def write_report(
     if not table.combinations:
         return None
     directory.mkdir(parents=True, exist_ok=True)
-    index = directory / INDEX
-    pages: Mapping[int, str] = {}
+    index, reports = directory / INDEX, RunReports(directory, grid.on)
     try:
         if has_pages:
-            slowest = SlowestRuns(directory, grid.on)
-            pages = slowest.pages
-            _write_pages(slowest, table, grid, jobs)
+            _write_pages(reports, _slowest_runs(table, grid), grid, jobs)
     finally:
         with writing(index):
             description = sweep.scenarios[0].description
-            text = sweep_page(table, _headings(grid), pages, command, description)
+            text = sweep_page(table, _headings(grid), reports.pages, command, description)
             write_output(index, OVERVIEW_PAGE, text)
     return index
 
 
 def write_limit_report(
-    directory: Path, search: LimitSweep, limits: LimitTable, command: str
+    directory: Path,
+    search: LimitSweep,
+    limits: LimitTable,
+    jobs: int | None,
+    command: str,
+    *,
+    has_pages: bool,
 ) -> Path | None:
-    """Write the report of `--limit` and return its path, or return None if no run has finished."""
-    combinations = search.outcomes().table().combinations
+    """Write the report of `--limit`, like `write_report`."""
+    combinations, grid = search.outcomes().table().combinations, search.grid
     if not combinations:
         return None
     directory.mkdir(parents=True, exist_ok=True)
-    index = directory / INDEX
-    with writing(index):
-        text = limit_page(limits, combinations, _headings(search.grid), command, search.description)
-        write_output(index, OVERVIEW_PAGE, text)
+    index, reports = directory / INDEX, RunReports(directory, grid.on)
+    linked = list(linked_runs(limits, search))[:PAGES_MAX]
+    runs = [
+        ((*search.questions[run.limit].choices, run.value), run.seed, run.outcome) for run in linked
+    ]
+    try:
+        if has_pages:
+            _write_pages(reports, runs, grid, jobs)
+    finally:
+        with writing(index):
+            pages = {linked[number]: page for number, page in sorted(reports.pages.items())}
+            headings = _headings(grid)
+            text = limit_page(limits, combinations, headings, command, search.description, pages)
+            write_output(index, OVERVIEW_PAGE, text)
     return index
 
 
-def _write_pages(slowest: SlowestRuns, table: SweepTable, grid: Grid, jobs: int | None) -> None:
-    runs = {}
+def _slowest_runs(table: SweepTable, grid: Grid) -> Iterator[ReportedRun]:
     shown = product(*(setting.values for setting in table.settings))
     unmasked = dict(zip(shown, grid, strict=True))
-    for number, one in enumerate(table.combinations[:PAGES_MAX]):
-        values = unmasked[tuple(one.settings.values())]
-        about = f"{grid.describe(values)}\nslowest of {one.runs} runs: --seed {one.slowest_seed}"
-        about += "" if grid.on == DEFAULT else f" --on {grid.on}"
-        runs[number] = grid.scenario(values), one.slowest_seed, about
+    for one in table.combinations[:PAGES_MAX]:
+        yield (
+            unmasked[tuple(one.settings.values())],
+            one.slowest_seed,
+            f"slowest of {one.runs} runs",
+        )
+
+
+def _write_pages(
+    reports: RunReports, runs: Iterable[ReportedRun], grid: Grid, jobs: int | None
+) -> None:
+    on = "" if grid.on == DEFAULT else f" --on {grid.on}"
+    described = {
+        number: (grid.scenario(values), seed, f"{grid.describe(values)}\n{why}: --seed {seed}{on}")
+        for number, (values, seed, why) in enumerate(runs)
+    }
     with (
         open_engine(jobs) as engine,
-        run_progress(len(runs)) as progress,
-        closing(slowest.write(engine, runs)) as done,
+        run_progress(len(described)) as progress,
+        closing(reports.write(engine, described)) as done,
     ):
         for _ in done:
             progress.finish("passed")

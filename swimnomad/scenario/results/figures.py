@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.results.convergence import convergence_of
+from swimnomad.scenario.results.convergence import convergence_of, member_faults
 from swimnomad.scenario.results.deliveries import event_deliveries, event_spread, tag_spread
 from swimnomad.scenario.results.queues import deepest_queue, queue_growth, queue_results
 from swimnomad.scenario.results.reporter import Reporter
@@ -78,6 +78,9 @@ def figures_of(
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
         product=scenario.cluster.product or None,
         profile=profile_of(scenario.cluster) if facts.lists.has_membership else None,
+        ends_in_fault=any(
+            fault.kind.hinders_live_nodes and fault.end > now for fault in member_faults(facts)
+        ),
     ).with_checks(*checks)
     return with_figures(result, *filter(None, (reporter.figures(result) for reporter in reporters)))
 

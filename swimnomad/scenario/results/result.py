@@ -219,6 +219,7 @@ class Result(FlatNames, frozen=True):
         unsimulated: What was not simulated and could have changed the outcome, apart from traffic.
         backing: The note on the real program that backs the result; null unless a product was
             simulated.
+        ends_in_fault: Whether a fault that hinders live nodes was still in effect at the end.
     """
 
     scenario: str
@@ -338,6 +339,7 @@ class Result(FlatNames, frozen=True):
     ineffective_steps: tuple[IneffectiveStep, ...] = ()
     unsimulated: tuple[str, ...] = ()
     backing: str | None = None
+    ends_in_fault: bool = False
     _of_features: tuple[Figures, ...] = ()
     """The fields of the features, where they differ from their defaults. See `flat_fields`."""
 

@@ -26,6 +26,7 @@ from swimnomad.tools.batch.sample import FAILED, Sample
 CHECKS_NAMED_MAX = 3
 NOT_MEASURED = "that was not measured"
 _ABOVE_ZERO = math.ulp(0.0)
+_show_count = partial(show_number, quantity=Quantity.COUNT)
 
 
 @dataclass(frozen=True)
@@ -68,6 +69,14 @@ class Harm:
         """Group samples like `tiers`, but by the figure that their descriptions quote."""
         quoted = self.quoted or self.score
         return self._tiers({place: quoted(samples[place]) for place in places})
+
+    def tail_tiers(self, samples: Sequence[Sample], places: Sequence[int]) -> list[list[int]]:
+        """Group samples like `tiers`, but by their worst run if the harm is a time."""
+        measure = measures.MEASURES.get(self.name)
+        if not (measure and measure.is_time):
+            return [list(places)]
+        times = {place: samples[place].observed(self.name) for place in places}
+        return self._tiers({place: max(its, default=0.0) for place, its in times.items()})
 
     def _tiers(self, scores: Mapping[int, float]) -> list[list[int]]:
         tiers: list[list[int]] = []
@@ -112,9 +121,18 @@ def _failed(sample: Sample) -> str:
     return f"{clause} ({abbreviated(names, CHECKS_NAMED_MAX)})" if len(names) > 1 else clause
 
 
-def _median(name: str, least: float, sample: Sample) -> float:
-    """Return the median of a time over the runs in which it reached `least`; 0 without any."""
-    return nearest_rank([time for time in sample.observed(name) if time >= least] or [0.0], 0.5)
+def _median(name: str, least: float, sample: Sample) -> float | None:
+    """Return the median of a measure over the runs in which it reached `least`, if any did."""
+    values = [value for value in sample.observed(name) if value >= least]
+    return nearest_rank(values, 0.5) if values else None
+
+
+def _median_or(default: float, name: str, least: float, sample: Sample) -> float:
+    return default if (median := _median(name, least, sample)) is None else median
+
+
+def _mean_text(name: str, sample: Sample, show: Callable[[float], str]) -> str:
+    return sample.span(lambda part: part.mean(name), show)
 
 
 def _median_and_worst(name: str, sample: Sample, least: float, subject: str) -> str:
@@ -122,7 +140,7 @@ def _median_and_worst(name: str, sample: Sample, least: float, subject: str) -> 
     pairs = zip(sample.values(name), sample.seeds, strict=True)
     runs = [(value, seed) for value, seed in pairs if least <= value < NEVER]
     bound = "at least " if sample.is_lower_bound(name) else ""
-    median = bound + show_seconds(_median(name, least, sample))
+    median = bound + sample.span(partial(_median, name, least), show_seconds)
     worst, seed = max(runs, key=lambda run: run[0])
     which = "the median run" if len(runs) == len(sample.seeds) else "the median of those"
     text = f"{median} in {which}, and {bound}{show_seconds(worst)} in the worst"
@@ -142,8 +160,8 @@ def _write_outage(sample: Sample) -> str:
         )
     longest = "the longest write outage lasted"
     bound = "at least " if sample.is_lower_bound(measures.OUTAGE_TOTAL) else ""
-    count = show_number(sample.mean(measures.OUTAGES), Quantity.COUNT)
-    total = bound + show_seconds(sample.mean(measures.OUTAGE_TOTAL))
+    count = _mean_text(measures.OUTAGES, sample, _show_count)
+    total = bound + _mean_text(measures.OUTAGE_TOTAL, sample, show_seconds)
     clause = _median_and_worst(measures.WRITE_OUTAGE, sample, NOTABLE_OUTAGE, longest)
     return f"{clause}, with {count} outages of {total} in total per run"
 
@@ -151,7 +169,7 @@ def _write_outage(sample: Sample) -> str:
 def _count(name: str, noun: str, verb: str, sample: Sample) -> str:
     if not (runs := sample.runs_with(name)):
         return f"no {noun} {verb}"
-    mean = show_number(sample.mean(name), Quantity.COUNT)
+    mean = _mean_text(name, sample, _show_count)
     often = {"1": "once", "2": "twice"}.get(mean, f"{mean} times")
     some = f" (in {runs_text(runs, sample)})" if runs < len(sample.seeds) else ""
     return f"a {noun} {verb} {often} per run{some}"
@@ -166,9 +184,12 @@ def _faulty_flaps(sample: Sample) -> str:
 
 
 def _mistaken_leaves(sample: Sample) -> str:
-    if not (fractions := sample.observed(measures.MISTAKEN_LEAVES)):
+    def mean(part: Sample) -> float | None:
+        return fmean(fractions) if (fractions := part.observed(measures.MISTAKEN_LEAVES)) else None
+
+    if mean(sample) is None:
         return "no peer noticed a graceful leave"
-    peers = show_number(fmean(fractions), Quantity.PEERS)
+    peers = sample.span(mean, partial(show_number, quantity=Quantity.PEERS))
     return f"{peers} of the peers took a graceful leave for a crash"
 
 
@@ -177,9 +198,7 @@ def _time(name: str, subject: str, absent: str, sample: Sample) -> str:
 
 
 def _timed(name: str, subject: str, absent: str, margin: float = 0.0) -> Harm:
-    def quoted(sample: Sample) -> float:
-        return _median(name, 0.0, sample) if sample.observed(name) else NEVER
-
+    quoted = partial(_median_or, NEVER, name, 0.0)
     describe = partial(_time, name, subject, absent)
     return Harm(name, describe, 0.1, margin, is_median=True, quoted=quoted)
 
@@ -187,7 +206,8 @@ def _timed(name: str, subject: str, absent: str, margin: float = 0.0) -> Harm:
 def _traffic(sample: Sample) -> str:
     if not sample.observed(measures.TRAFFIC):
         return NOT_MEASURED
-    rate = show_number(nearest_rank(sample.observed(measures.TRAFFIC), 0.5), Quantity.BYTES)
+    median = partial(_median, measures.TRAFFIC, 0.0)
+    rate = sample.span(median, partial(show_number, quantity=Quantity.BYTES))
     return f"each node sent {rate} in the median run"
 
 
@@ -201,7 +221,7 @@ def _outage(name: str, subject: str, absent: str) -> Harm:
             return absent
         return _median_and_worst(name, sample, _ABOVE_ZERO, subject)
 
-    return Harm(name, describe, tolerance=0.1, quoted=partial(_median, name, _ABOVE_ZERO))
+    return Harm(name, describe, tolerance=0.1, quoted=partial(_median_or, 0.0, name, _ABOVE_ZERO))
 
 
 def _counted(name: str, noun: str, verb: str) -> Harm:
@@ -223,7 +243,7 @@ DAMAGES = (
         measures.OUTAGE_TOTAL,
         _write_outage,
         tolerance=0.1,
-        quoted=partial(_median, measures.WRITE_OUTAGE, NOTABLE_OUTAGE),
+        quoted=partial(_median_or, 0.0, measures.WRITE_OUTAGE, NOTABLE_OUTAGE),
     ),
     _outage(
         measures.LEADERLESS,
@@ -263,6 +283,14 @@ def is_dead(sample: Sample) -> bool:
     return sample.runs_with(measures.UNRECOVERED) == len(sample.seeds)
 
 
+def is_unsettled(sample: Sample) -> bool:
+    """Return whether a fault kept disturbing the member lists of some run until its end.
+
+    Whether such a run ends in a converged moment is chance. Its flaps show the harm.
+    """
+    return sample.runs_with(measures.UNSETTLED) > 0
+
+
 def repeats_detection(sample: Sample) -> bool:
     """Return whether the time to converge is just that of detecting a crash, within 5%."""
     detection = sample.mean(measures.DETECTION)
@@ -275,10 +303,12 @@ def harms_in(sample: Sample, *, is_compared: bool = False) -> Iterator[Harm]:
     Traffic and the time to converge are left out by default, because they are harms only in a
     comparison.
     """
+    is_chance = is_compared and is_unsettled(sample)
     is_left_out = {
+        measures.UNCONVERGED: is_chance,
         measures.LOST_QUORUM: is_dead(sample),
         measures.LEADERLESS: sample.runs_with(measures.OUTAGE_TOTAL) > 0,
-        measures.CONVERGENCE: not is_compared or repeats_detection(sample),
+        measures.CONVERGENCE: not is_compared or is_chance or repeats_detection(sample),
         measures.TRAFFIC: not is_compared,
     }
     yield from (one for one in HARMS if one.has_happened(sample) and not is_left_out.get(one.name))
@@ -300,6 +330,9 @@ def split(samples: Sequence[Sample], places: Sequence[int], harm: Harm) -> list[
     """Group samples that are equal in all worse harms by this one, starting with the best."""
     is_moot = SEVERITY[harm.name] > SEVERITY[measures.UNRECOVERED]
     if len(places) == 1 or (is_moot and is_dead(samples[places[0]])):
+        return [list(places)]
+    is_about_end = harm.name in (measures.UNCONVERGED, measures.CONVERGENCE)
+    if is_about_end and any(is_unsettled(samples[place]) for place in places):
         return [list(places)]
     return harm.tiers(samples, places)
 

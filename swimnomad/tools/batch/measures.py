@@ -33,7 +33,7 @@ LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outa
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
 CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
 RING_WRITE_OUTAGE, ALL_DOWN = "ring_write_outage_s", "all_down_s"
-MISTAKEN_LEAVES = "leaves_taken_for_crashes"
+MISTAKEN_LEAVES, UNSETTLED = "leaves_taken_for_crashes", "disturbed_to_the_end"
 FALSE_POSITIVE_RATE, UNKNOWN = "false_positives_per_node_hour", "unknown"
 """Names of the measures that summaries and charts use."""
 
@@ -308,6 +308,13 @@ MEASURES: Mapping[str, Measure] = {
         "bytes sent to other zones per node per second",
         partial(_of_load, "cross_zone_bytes"),
     ),
+    UNSETTLED: Measure(
+        "disturbed to the end",
+        Quantity.FRACTION,
+        "runs that ended during a fault, and in which live nodes were suspected",
+        lambda result: bool(result.flaps or result.close_calls) if result.ends_in_fault else None,
+        is_shown=False,
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
@@ -343,7 +350,8 @@ _DISPLAY_FIRST = (
     UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
     *(RING_WRITE_OUTAGE, ALL_DOWN, "update_p99_s", "updates_missed", "queue_growth"),
-    *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
+    *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, "false_positives", DETECTION, FAULTY_FLAPS),
+    LEADER_CHANGES,
     *(MISTAKEN_LEAVES, EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
 )
 

@@ -22,12 +22,22 @@ class Sample:
         values: Returns each run's value of a measure, or of `FAILED`; `NEVER` if it has none.
         failed_checks: The names of the checks that failed in any of the runs.
         cites_seeds: Whether a summary names the seed of the worst run.
+        parts: The samples that it was `pooled` from, if any.
     """
 
     seeds: Sequence[int]
     values: Callable[[str], Sequence[float]]
     failed_checks: Collection[str] = ()
     cites_seeds: bool = False
+    parts: Sequence[Sample] = ()
+
+    def span(self, figure: Callable[[Sample], float | None], show: Callable[[float], str]) -> str:
+        """Return a figure as text, or its range over the `parts` that have one.
+
+        A table has the figure of each part, so a sentence must not quote that of the whole.
+        """
+        values = [value for part in self.parts or (self,) if (value := figure(part)) is not None]
+        return " to ".join(dict.fromkeys(map(show, (min(values), max(values)))))
 
     def observed(self, name: str) -> list[float]:
         """Return the values of the runs that have one."""
@@ -97,4 +107,5 @@ def pooled(samples: Sequence[Sample]) -> Sample:
         seeds=[seed for sample in samples for seed in sample.seeds],
         values=cache(lambda name: [value for sample in samples for value in sample.values(name)]),
         failed_checks=dict.fromkeys(name for sample in samples for name in sample.failed_checks),
+        parts=samples,
     )

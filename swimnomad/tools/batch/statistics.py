@@ -17,7 +17,8 @@ one run count as about one event. With no events, the upper bound follows from t
 A search that stops when it has seen enough uses a likelihood ratio instead, as in Wald's sequential
 test. By Ville's inequality, its bound is valid at whichever run the search stops.
 
-Comparisons are paired by seed and use the exact sign test, ignoring ties.
+Comparisons are paired by seed and use the exact sign test, ignoring ties. Tails are compared by
+the number of runs that exceed every run of the other sample.
 
 Sources: E. B. Wilson, JASA 1927; H. A. David, Order Statistics, §7.1; N. E. Breslow, N. E. Day,
 Statistical Methods in Cancer Research II, §2.3 (Byar); P. McCullagh, J. A. Nelder, Generalized
@@ -123,6 +124,14 @@ def is_changed(before: Sequence[float], after: Sequence[float]) -> int:
     if _sign_test(min(higher, lower), higher + lower) > 1 - CONFIDENCE:
         return 0
     return 1 if higher > lower else -1
+
+
+def has_longer_tail(values: Sequence[float], others: Sequence[float]) -> bool:
+    """Return whether more `values` exceed all `others` than chance explains (two-sided)."""
+    highest = max(others, default=0.0)
+    above = sum(value > highest for value in values)
+    chance = math.comb(len(values), above) / math.comb(len(values) + len(others), above)
+    return 2 * chance <= 1 - CONFIDENCE
 
 
 @lru_cache(maxsize=4096)

@@ -44,6 +44,7 @@ class Picture:
         headings: Display name of each setting, by key.
         combinations: The results, keyed by the values of `settings`.
         pages: URL of each combination's slowest run, keyed by its values.
+        limit: The value of the first setting that is marked as the limit, if any.
     """
 
     name: str
@@ -51,6 +52,7 @@ class Picture:
     headings: Mapping[str, str]
     combinations: Mapping[tuple[str, ...], Combination]
     pages: Mapping[tuple[str, ...], str]
+    limit: str | None = None
 
     @cached_property
     def span(self) -> tuple[float, float]:
@@ -150,6 +152,9 @@ def curves(picture: Picture) -> Element:
     up = Axis.up_to(_top(picture), TICKS_MAX, lambda tick: show_round(tick, measure.quantity))
     plot = Plot(FRAME, Axis(0, 1, dict(positions), heading), up)
     parts = list(plot.axes())
+    for x in (plot.x(position) for position, value in positions if value == picture.limit):
+        parts.append(tag("line", class_="limit", x1=x, x2=x, y1=FRAME.top, y2=FRAME.floor))
+        parts.append(tag("text", f"limit {picture.limit}", class_="tick", x=x, y=FRAME.top - 2))
     for number, one in enumerate(series):
         places = [
             (plot.x(x) + SERIES_GAP * (number - (len(series) - 1) / 2), values)

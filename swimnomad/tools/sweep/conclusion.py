@@ -26,7 +26,7 @@ from swimnomad.tools.batch.measures import (
     TRAFFIC,
 )
 from swimnomad.tools.batch.sample import Sample, pooled
-from swimnomad.tools.batch.statistics import SIGNS_MIN
+from swimnomad.tools.batch.statistics import SIGNS_MIN, has_longer_tail
 from swimnomad.tools.sweep.trend import trends
 
 NAMES_MAX = 3
@@ -204,8 +204,8 @@ class _Conclusion:
         if self._scope:
             return f"{self._scope}, the"
         everything = self._pooled(self._all)
-        for harm in HARMS[: HARMS.index(deciding)]:
-            if harm.is_grave and harm.has_happened(everything):
+        for harm in harms_in(everything, is_compared=True):
+            if harm.is_grave and SEVERITY[harm.name] < SEVERITY[deciding.name]:
                 self._told.add(harm.name)
                 return f"Whatever the settings, {harm.describe(everything)}; the"
         return "The"
@@ -242,8 +242,18 @@ class _Conclusion:
                 least, *more = harm.quoted_tiers(self._samples, places)
             if more:
                 yield self._with([more[-1], least], harm)
+            elif len(tails := harm.tail_tiers(self._samples, places)) > 1:
+                yield from self._tails(harm, tails[0], tails[-1])
             elif harm.name not in (TRAFFIC, CONVERGENCE):
                 yield f"{lead} {harm.describe(everything)}."
+
+    def _tails(self, harm: Harm, best: Sequence[int], worst: Sequence[int]) -> Iterator[str]:
+        """Yield the combinations with the longest and the shortest worst run."""
+        both = self._with([worst, best], harm)
+        yield f"Only the worst runs differ: {both[0].lower()}{both[1:]}"
+        short, long = (self._pooled(tier).observed(harm.name) for tier in (best, worst))
+        if not has_longer_tail(long, short):
+            yield BY_CHANCE
 
     def _may_be_chance(self, harm: Harm, best: Sequence[int], worst: Sequence[int]) -> bool:
         """Return whether neither the sign test nor the intervals confirm that two tiers differ.

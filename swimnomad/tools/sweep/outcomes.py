@@ -21,14 +21,17 @@ from swimnomad.scenario.steps.base.check_context import some
 from swimnomad.tools.batch.check_measures import measures_of_check
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
+    CONVERGENCE,
     DETECTION,
     FLAPS,
     LEADERLESS,
     LOST_DATA,
     MEASURES,
     NEVER,
+    UNCONVERGED,
     UNKNOWN,
     UNRECOVERED,
+    UNSETTLED,
     WRITE_OUTAGE,
     Measure,
     display_order,
@@ -165,6 +168,8 @@ class SweepTable(Value, frozen=True):
     def _is_notable(self, name: str) -> bool:
         if name not in MEASURES:  # The user has asked for it.
             return True
+        if name in (UNCONVERGED, CONVERGENCE) and self.is_nonzero(UNSETTLED):
+            return False
         if least := MEASURES[name].shown_from:
             found = (one.measures[name] for one in self.combinations if name in one.measures)
             return any(least <= estimate.value < NEVER for estimate in found)

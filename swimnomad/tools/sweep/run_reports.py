@@ -1,4 +1,4 @@
-"""Rerun the slowest run of each combination with recording, and write a report for it."""
+"""Repeat some runs of a sweep with recording, and write a report for each."""
 
 import re
 from collections.abc import Generator, Mapping
@@ -38,7 +38,7 @@ class RecordedRun(Value, frozen=True):
     about: str
 
 
-class SlowestRuns:
+class RunReports:
     """The per-run reports in a sweep's report directory.
 
     Each run's directory is named after a digest of its inputs, so an existing report can be reused.
@@ -51,16 +51,16 @@ class SlowestRuns:
     def __init__(self, report: Path, on: str) -> None:
         self._directory, self._on = report / FOLDER, on
         self.pages: dict[int, str] = {}
-        """URL of each report relative to the sweep's page, by combination index."""
+        """URL of each report relative to the sweep's page, by the number of its run."""
 
     def write(
         self, engine: Engine, runs: Mapping[int, tuple[Scenario, int, str]]
     ) -> Generator[int]:
-        """Write the missing reports, yielding each combination's index once its report exists.
+        """Write the missing reports, yielding each run's number once its report exists.
 
         Args:
             engine: A local engine, since the reports are written to the local disk.
-            runs: The scenario, seed and description, by combination index.
+            runs: The scenario, seed and description, by the number of its run.
 
         Raises:
             OperationError: If the directory is not writable.

@@ -184,7 +184,8 @@ def command(
     `swimnomad run drill --attach .` in the directory of a Compose project. With --like, a copy of
     your cluster runs in the simulator instead: try `swimnomad run rollout --like k8s:NAMESPACE`.
 
-    Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
+    Exit status: 0 if every check passes, 1 if one fails or is unknown, 2 for invalid usage or an
+    invalid file.
     """
     programs = ProgramChoice(program, binary, allow_commands, app, app_members)
     if attach is None:

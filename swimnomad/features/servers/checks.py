@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import listed, plural
+from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.features.servers.access import RaftAccess, leading
 from swimnomad.features.servers.facts import RaftStates
 from swimnomad.features.servers.history import (
@@ -100,6 +100,10 @@ class LeaderCheck(CheckKind, tag="leader"):
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
         """The servers that report a different leader, as input for `grouped`."""
+        self._majorities: set[str | None] = set()
+        """Every leader that most servers have followed; None for a time without one."""
+        self._late: list[str] = []
+        """The servers that were the last to follow the leader."""
 
     def judge(self) -> Judgement:
         facts = self.scene.facts
@@ -129,6 +133,8 @@ class LeaderCheck(CheckKind, tag="leader"):
             if life != "running":
                 detail = f" ({life}){detail}"
             self._wrong.append((name, followed or "no leader", detail))
+        self._majorities.add(leader if 2 * len(wrong) < len(servers) else None)
+        self._late = list(wrong) or self._late
         if not wrong and leader is not None:
             self._leaders.append(leader)
 
@@ -137,6 +143,9 @@ class LeaderCheck(CheckKind, tag="leader"):
         if self._wrong or not self._asked:
             wrong = grouped(self._wrong, "{} follows {}{}", "{} follow {}{}")
             return wrong or "no server was available to query"
+        if self._late and self._leaders and self._majorities == {self._leaders[0]}:
+            late = some_names(self._late)
+            return f"{self._leaders[0]} remained the leader, and {late} followed it"
         what = (
             f"agreed on {listed(self._leaders)} as the leader"
             if self._leaders

@@ -96,11 +96,11 @@ class DeliveredCheck(CheckKind, tag="delivered"):
         stream, wanted = self._stream, write_share(self.fraction)
         (delay,) = stream.times_to([self.fraction])
         updates = plural(stream.sent, "update")
-        reached = show_fraction(self._in_time(stream) / self._due(stream))
+        reached = show_fraction(self._in_time(stream) / self._due(stream), below=self.fraction)
         if (judgement := self.judge()).holds:
             limit = "" if self.within is None else f" (limit {show_short(self.within)})"
             return f"{updates} reached {wanted} of the peers in {show_seconds(delay or 0.0)}{limit}"
-        text = f"{updates} reached {reached} of the peers"
+        text = f"{updates} reached only {reached} of the peers"
         if self.within is not None:
             text += f" within {show_short(self.within)}"
         if judgement.is_unknown:

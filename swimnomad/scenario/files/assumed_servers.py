@@ -10,11 +10,13 @@ USUAL_SERVERS = 3
 
 
 def with_assumed_servers(scenario: Scenario, on: str) -> Scenario:
-    """Return the scenario with servers and a note, if it needs them and is then valid."""
+    """Return the scenario with servers and a note, if it needs them and they cause no error."""
     cluster = scenario.cluster
     if cluster.raft or not (cluster.product and cluster.definition.has_raft):
         return scenario
-    if not any(problem.needs_raft for problem in problems(scenario, on)):
+    errors = set(problems(scenario, on))
+    unrelated = {problem for problem in errors if not problem.needs_raft}
+    if unrelated == errors:
         return scenario
     usual = min(USUAL_SERVERS, *cluster.sizes.values())
     # Some products and backends have no nodes that only gossip.
@@ -24,6 +26,6 @@ def with_assumed_servers(scenario: Scenario, on: str) -> Scenario:
     ):
         note = f"The scenario needs a leader, so it assumed {count}; set `servers` to change that."
         assumed = replace(scenario, cluster=changed, notes=(*scenario.notes, note))
-        if not any(problems(assumed, on)):
+        if {one.key for one in problems(assumed, on)} <= {one.key for one in unrelated}:
             return assumed
     return scenario

@@ -44,7 +44,7 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep, all_steps
-from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
+from swimnomad.scenario.steps.links import ALL_NODES, INCOMPLETE_GROUPS, LossStep, PartitionStep
 from swimnomad.sim.model_limits import MEMBERS_MAX
 lazy from swimnomad.scenario.files.assumed_servers import with_assumed_servers
 lazy from swimnomad.scenario.files.attaching import fitted
@@ -524,6 +524,10 @@ class _Parser:
         if kind is PartitionStep and any(isinstance(item, yaml.SequenceNode) for item in items):
             side, *others = self._reader.read(node, tuple[Targets, ...], key)
             return PartitionStep(side, others[0] if others else ALL_NODES, groups=tuple(others[1:]))
+        if kind is PartitionStep and isinstance(node, yaml.MappingNode):
+            keys = self._reader.pairs(node, key)
+            if "groups" in keys and "side" not in keys:
+                self._reader.fail(keys["groups"], f"{key}.groups", INCOMPLETE_GROUPS)
         return None
 
     def _new_nodes(self, node: yaml.Node, key: str) -> Targets:

@@ -78,6 +78,7 @@ _WITHOUT_SERF = {
 """What to use in place of a step or check that needs Serf."""
 ACTED_UPON = ("target", "peers", "side")
 """The step arguments that must select at least one node."""
+_NEGATION = re.compile(r"(not|except|all but|all except|without) |[!^~-]")
 _REPLACEMENT = re.compile(r"-r[\d*?]+$")
 IN_A_CHECK = "a check takes node names, globs, zones, regions, groups and `of STEP`"
 
@@ -414,6 +415,8 @@ class Validator(StepSurvey):
             return f"{text}; to add new nodes, write `start: {target}`"
         if form := rewritten(target):
             return f"{text}; write `{form}`"
+        if _NEGATION.match(target):
+            return f"{text}; to exclude nodes, list the others, or write `not of STEP`"
         if key.startswith("expect") and is_duration(target):
             return f"{text}; for a time limit, add `within: {target}` next to the check"
         return text + did_you_mean(target, [*names, *parts, "random", "leader", "follower"])

@@ -26,6 +26,11 @@ def rates(run: ObservedRun) -> Clauses:
     if load.messages is not None:
         amount = f"{_rounded(load.messages)} packets and {amount}"
     yield Topic.TRAFFIC, f"each node sent {amount} of gossip per second"
+    # With the bytes of its heartbeats, the ring has a finer split.
+    if load.stream_bytes and not load.update_bytes:
+        fraction = load.stream_bytes / load.bytes
+        state = f"{show_fraction(fraction)} of the bytes were push/pulls and rejoins"
+        yield Topic.COSTS, f"by cause, {state}, and {show_fraction(1 - fraction)} probes and gossip"
     if (load.connections or 0.0) >= CONNECTIONS_SHOWN_MIN:
         connections = _rounded(load.connections or 0.0)
         yield Topic.COSTS, f"each node opened {connections} TCP connections per second"

@@ -188,10 +188,10 @@ def show_seconds(seconds: float) -> str:
     return f"{seconds / 60:.3g} min" if seconds < 36_000 else f"{seconds / 3600:.3g} h"
 
 
-def show_fraction(fraction: float) -> str:
-    """Format a fraction as a percentage, with enough digits to tell it from 100%."""
+def show_fraction(fraction: float, below: float = 1.0) -> str:
+    """Format a fraction as a percentage, with enough digits to show that it is `below` another."""
     digits = 3
-    while fraction < 1 and float(f"{100 * fraction:.{digits}g}") >= 100:
+    while fraction < below and digits < 15 and float(f"{fraction:.{digits}g}") >= below:
         digits += 1
     return f"{_positional(float(f'{100 * fraction:.{digits}g}'))}%"
 

@@ -28,6 +28,10 @@ from swimnomad.scenario.steps.base.step_traits import FaultLook, Requirement
 from swimnomad.scenario.steps.base.survey import Survey
 
 ALL_NODES = ("*",)
+INCOMPLETE_GROUPS = (
+    "requires `side` and `against`, which are the first two sides; or give all sides as a list of"
+    " lists, as in `partition: [[a, b], [c], [d]]`"
+)
 SHIM = "fault shim"
 LATE = 0.25
 """The one-way delay in seconds that makes a round trip miss the probe timeout of `lan`."""
@@ -81,7 +85,7 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         if not any(map(is_late, self.side + self.against)) and against <= side:
             yield Problem(key, "there is no node on the other side")
         if self.groups and (self.one_way or self.against == ALL_NODES):
-            text = "requires `against`, and is not supported with `one-way`"
+            text = "is not supported with `one-way`" if self.one_way else INCOMPLETE_GROUPS
             yield Problem(f"{key}.groups", text)
         taken = side | against
         if not all(self.groups):

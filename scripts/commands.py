@@ -3,6 +3,7 @@
 import inspect
 import re
 import textwrap
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -22,15 +23,29 @@ as in Nomad: `-node` is the same as `--node`.
 The exit status is 0 on success, 1 on failure or an unknown outcome, and 2 for invalid usage or an
 invalid file. Errors are printed to standard error.
 """
+SHARED_INTRODUCTION = """\
+Several commands have these options, and each command links to the ones that it accepts. If a
+command describes an option of the same name in its own table, that description applies instead."""
+SHARED_COMMANDS_MIN = 3
+"""Number of commands that must have an option for it to be listed under "Shared options"."""
 # Matches an existing code span, or captures an option or a word that Markdown might reformat.
 _LITERAL = re.compile(r"`[^`]*`|(?<![\w-])(--[a-z][\w-]*|\S*[*<_]\S*\w)")
+
+type Option = tuple[str, str]
+"""The flags of an option, and its description."""
 
 
 def render() -> str:
     """Return the text of the page."""
     # Click caches the help option of each command, with the names from its first context.
     top = click.Context(root, info_name="swimnomad", **root.context_settings)
-    shared = _connection_options(top)
+    sections = {
+        HEADINGS[package]: [ctx for name in names for ctx in _walk(_subcommand(top, name))]
+        for package, names in SECTIONS.items()
+    }
+    commands = [ctx for section in sections.values() for ctx in section]
+    connection = _connection_options(top)
+    shared = _shared_options(commands, connection)
     blocks = [INTRODUCTION.rstrip()]
     for package, summaries in SECTIONS.items():
         rows = [
@@ -39,11 +54,18 @@ def render() -> str:
         ]
         blocks.append("\n".join([f"| {HEADINGS[package]} | |", "|---|---|", *rows]))
     blocks += ["## Connection options", "Every command that contacts an agent has these options."]
-    blocks.append(_table(shared))
-    for package, summaries in SECTIONS.items():
-        blocks.append(f"## {HEADINGS[package]}")
-        for name in summaries:
-            blocks += _command_blocks(_subcommand(top, name), shared)
+    blocks.append(_table(connection))
+    blocks += ["## Shared options", SHARED_INTRODUCTION, _table(shared)]
+    for heading, section in sections.items():
+        blocks.append(f"## {heading}")
+        for ctx in section:
+            blocks += _heading_blocks(ctx)
+            first = next(other for other in commands if other.command is ctx.command)
+            if first is ctx:
+                blocks += _description_blocks(ctx, connection, shared)
+            else:
+                path = first.command_path
+                blocks.append(f"An alias of [`{path}`](#{path.replace(' ', '-')}).")
     return "\n\n".join(blocks) + "\n"
 
 
@@ -54,38 +76,73 @@ def _subcommand(parent: click.Context, name: str) -> click.Context:
     return click.Context(command, parent=parent, info_name=name)
 
 
-def _options(ctx: click.Context) -> list[tuple[str, str]]:
+def _walk(ctx: click.Context) -> Iterator[click.Context]:
+    """Yield a command and, recursively, its subcommands."""
+    yield ctx
+    if isinstance(ctx.command, click.Group):
+        for name in ctx.command.list_commands(ctx):
+            yield from _walk(_subcommand(ctx, name))
+
+
+def _options(ctx: click.Context) -> list[Option]:
     """Return the flags and the description of each visible option, except --help."""
     records = (option.get_help_record(ctx) for option in ctx.command.params)
     return [record for record in records if record is not None and record[0].startswith("-")]
 
 
-def _connection_options(top: click.Context) -> list[tuple[str, str]]:
+def _connection_options(top: click.Context) -> list[Option]:
     # `info` has no options of its own.
     return [record for record in _options(_subcommand(top, "info")) if record[0] != "--json"]
 
 
-def _command_blocks(ctx: click.Context, shared: list[tuple[str, str]]) -> Iterator[str]:
-    """Yield the Markdown blocks for a command and, recursively, for its subcommands."""
-    command = ctx.command
+def _shared_options(commands: list[click.Context], connection: list[Option]) -> list[Option]:
+    """Return the other options that several commands describe identically, sorted by name.
+
+    If an option has different descriptions, only the most common one is shared.
+    """
+    counts = Counter(option for ctx in commands for option in _options(ctx))
+    shared: dict[str, Option] = {}
+    for option, count in counts.most_common():
+        if count >= SHARED_COMMANDS_MIN and option not in connection:
+            shared.setdefault(_name(option), option)
+    return sorted(shared.values())
+
+
+def _name(option: Option) -> str:
+    """Return the flags of an option without the placeholder for its value."""
+    return " ".join(word for word in option[0].split() if word.startswith("-"))
+
+
+def _heading_blocks(ctx: click.Context) -> Iterator[str]:
+    """Yield the heading and the usage line of a command."""
     is_top_level = ctx.parent is not None and ctx.parent.parent is None
     yield f"{'###' if is_top_level else '####'} {ctx.command_path}"
-    yield f"```text\n{' '.join([ctx.command_path, *command.collect_usage_pieces(ctx)])}\n```"
-    for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
-        text = _markdown(" ".join(paragraph.split()))
-        yield textwrap.fill(text, 100, break_long_words=False, break_on_hyphens=False)
-    options = _options(ctx)
-    if set(shared) <= set(options):
-        options = [record for record in options if record not in shared]
-        yield "Accepts the [connection options](#connection-options)."
-    if options:
-        yield _table(options)
-    if isinstance(command, click.Group):
-        for name in command.list_commands(ctx):
-            yield from _command_blocks(_subcommand(ctx, name), shared)
+    yield f"```text\n{' '.join([ctx.command_path, *ctx.command.collect_usage_pieces(ctx)])}\n```"
 
 
-def _table(options: list[tuple[str, str]]) -> str:
+def _description_blocks(
+    ctx: click.Context, connection: list[Option], shared: list[Option]
+) -> Iterator[str]:
+    """Yield the help text and the options of a command, with links to those that it shares."""
+    for paragraph in inspect.cleandoc(ctx.command.help or "").split("\n\n"):
+        yield _wrap(_markdown(" ".join(paragraph.split())))
+    options, links = _options(ctx), []
+    if set(connection) <= set(options):
+        options = [option for option in options if option not in connection]
+        links.append("the [connection options](#connection-options)")
+    links += [f"[`{_name(option)}`](#shared-options)" for option in options if option in shared]
+    if links:
+        *others, last = links
+        yield _wrap(f"Accepts {', '.join(others)} and {last}." if others else f"Accepts {last}.")
+    if own := [option for option in options if option not in shared]:
+        yield _table(own)
+
+
+def _wrap(text: str) -> str:
+    return textwrap.fill(text, 100, break_long_words=False, break_on_hyphens=False)
+
+
+def _table(options: list[Option]) -> str:
     lines = ["| Option | Description |", "|---|---|"]
     for flags, description in options:
         # GitHub and MkDocs disagree on how to escape a pipe in a code span inside a table.

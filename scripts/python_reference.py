@@ -6,13 +6,16 @@ import re
 import textwrap
 from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
+from functools import cache
 from importlib import import_module
 from itertools import pairwise
 from typing import Any
 
 import swimnomad
+from swimnomad.scenario.files.reference import DOCS, with_tables
 from swimnomad.scenario.results.measures import all_figures
 from swimnomad.scenario.results.result import Result, declared_figures
+from swimnomad.scripting.arguments import python_name
 
 INTRODUCTION = """# Python API
 
@@ -22,8 +25,22 @@ Everything on this page is an attribute of `swimnomad`. For examples, see
 [Script a cluster in Python](../how-to/python.md). Errors derive from
 `swimnomad.errors.SwimnomadError`.
 """
+SCENARIO_LANGUAGE = {
+    "steps": """\
+[Scenario files](scenarios.md#steps) describes what each step does. In Python, the names of steps
+and arguments have underscores in place of hyphens. The argument `for` is named `duration`, and
+`from` is named `from_`. Because every step has the [option](#stepoptions) `timeout`, the `timeout`
+arguments of `rolling` and `rollout` are named `rolling_timeout` and `rollout_timeout`.""",
+    "checks": """\
+[Scenario files](scenarios.md#available-checks) describes when each check passes. In Python, the
+names of checks and arguments have underscores in place of hyphens, and the argument `as` is named
+`as_`.""",
+}
+"""The exports whose methods are described in scenarios.md, each with a note on their names."""
 _SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n")
 _ROW = re.compile(r"^(\w+): ", re.MULTILINE)
+_TABLE = re.compile(r"<!-- (steps|checks)\b(.*?)<!-- end -->", re.DOTALL)
+_FIRST_CELL = re.compile(r"^\| `([\w-]+)` \|", re.MULTILINE)
 
 
 def reference() -> str:
@@ -50,6 +67,8 @@ def entry(name: str) -> Iterator[str]:
         yield from members(name, value)
     elif type(value).__module__.startswith("swimnomad."):
         yield from prose(inspect.getdoc(value) or "")
+        if name in SCENARIO_LANGUAGE:
+            yield SCENARIO_LANGUAGE[name]
         yield from members(name, type(value))
     else:
         yield from alias(name)
@@ -92,7 +111,25 @@ def members(owner: str, kind: type) -> Iterator[str]:
             yield from prose(inspect.getdoc(value) or "")
         elif inspect.isfunction(value):
             yield f"### `{owner}.{name}`"
-            yield from function(name, value)
+            if link := scenario_links().get((owner, name)):
+                yield signature(name, value)
+                yield f"See {link}."
+            else:
+                yield from function(name, value)
+
+
+@cache
+def scenario_links() -> dict[tuple[str, str], str]:
+    """Return a link to the description of each step and check, by export and method name."""
+    # The stored page lacks a new step until its own generator has run.
+    page = with_tables((DOCS / "reference" / "scenarios.md").read_text(encoding="utf-8"))
+    links = {}
+    for section in re.split(r"^#+ ", page, flags=re.MULTILINE):
+        anchor = section.partition("\n")[0].lower().replace(" ", "-")
+        for owner, table in _TABLE.findall(section):
+            for word in _FIRST_CELL.findall(table):
+                links[owner, python_name(word)] = f"[`{word}`](scenarios.md#{anchor})"
+    return links
 
 
 def function(name: str, value: Callable[..., Any]) -> Iterator[str]:

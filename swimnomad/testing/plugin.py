@@ -31,7 +31,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def nomad_cluster(request: pytest.FixtureRequest) -> Iterator[RunningCluster]:
+def nomad_cluster(request: pytest.FixtureRequest) -> Iterator[testing.RunningCluster]:
     """Run three servers with an elected leader for the duration of one test.
 
     To customize it, add a `nomad_cluster` marker with the arguments of `running_cluster`.

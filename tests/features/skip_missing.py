@@ -6,7 +6,9 @@ import pytest
 
 from swimnomad.errors import ConfigError
 
-NEEDS_MISSING = re.compile(r"needs the feature `\w+`|unknown backend 'model'")
+NEEDS_MISSING = re.compile(
+    r"needs the feature `\w+`|unknown backend 'model'|broadcast: unknown step"
+)
 
 
 @pytest.hookimpl(wrapper=True)

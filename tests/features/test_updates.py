@@ -129,7 +129,7 @@ def test_peer_that_stops_has_missed_only_the_deadlines_before_that(wait, outcome
     assert result.update_all_s == wait
     assert f"peers stopped without 2 updates, sent up to {wait} s earlier" in result.facts.values()
     assert result.passed or result.checks[0].measured == (
-        "2 updates reached 66.7% of the peers within 2 s; peers stopped with 2 overdue updates"
+        "2 updates reached only 66.7% of the peers within 2 s; peers stopped with 2 overdue updates"
     )
 
 
@@ -174,7 +174,8 @@ def test_delivered_counts_only_the_updates_of_its_step(on):
     )
     assert outcomes(result) == ["passed", "failed"]
     assert (
-        result.checks[1].measured == "1 update reached 50% of the peers within 1 s; 100% took 2 s"
+        result.checks[1].measured
+        == "1 update reached only 50% of the peers within 1 s; 100% took 2 s"
     )
 
 

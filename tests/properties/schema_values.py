@@ -37,6 +37,7 @@ TEXTS = {
     "cidrs_allowed": ["10.0.0.0/8", "10.0.0.0/30"],
     "advertise_addr": ["10.9.0.1"],
     "between": [["node-1", "node-2"], ["node-1", "*"], NAMES],
+    "path": ["/", "/v1/agent"],
     "step": NAMES,
     "group": GROUPS,
     "region": NAMES,

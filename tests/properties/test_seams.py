@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 from swimnomad import Cluster, Simulation
+from swimnomad.base.user_code import code_permission
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.launching.building import NO_JOURNAL
@@ -174,6 +175,11 @@ class WrittenStep(StepSpec):
 def check_saved_simulation(document):
     given = {key: value for key, value in document["cluster"].items() if value not in (None, {})}
     cluster = {key.replace("-", "_"): value for key, value in given.items()}
+    # A file gets servers if its steps need them, but a script has no steps when it starts.
+    with code_permission(is_allowed=True):
+        loaded = load_text(json.dumps(document)).cluster
+    if loaded.raft and not {"raft", "servers"} & cluster.keys():
+        cluster |= {"servers": loaded.servers} if loaded.servers else {"raft": True}
     sim = Simulation(
         network=document["network"], skip_idle=document.get("skip-idle", False), **cluster
     )

@@ -20,7 +20,19 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, TENTH, THIRD
+from tests.released import (
+    EIGHTH,
+    ELEVENTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    NINTH,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    TENTH,
+    THIRD,
+)
 
 LIMIT = 60.0
 
@@ -144,8 +156,9 @@ async def assert_holds_jobs_and_tokens(
         (EIGHTH, "127.0.103"),
         (NINTH, "127.0.104"),
         (TENTH, "127.0.105"),
+        (ELEVENTH, "127.0.106"),
     ],
-    ids=[*"3456789", "10"],
+    ids=[*"3456789", "10", "11"],
 )
 async def test_later_release_server_data_is_preserved(
     release: Path, network: str, tmp_path: Path
@@ -163,7 +176,9 @@ async def test_later_release_server_data_is_preserved(
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    "release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=[*"3456789", "10"]
+    "release",
+    [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH],
+    ids=[*"3456789", "10", "11"],
 )
 async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
     expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()

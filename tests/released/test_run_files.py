@@ -13,7 +13,19 @@ from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, TENTH, THIRD
+from tests.released import (
+    EIGHTH,
+    ELEVENTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    NINTH,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    TENTH,
+    THIRD,
+)
 
 
 @pytest.fixture
@@ -39,6 +51,7 @@ def swimnomad(
         (EIGHTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (NINTH / "raft-journal.jsonl.gz", [45, 117, 166, 203]),
         (TENTH / "raft-journal.jsonl.gz", [45, 117, 169, 205]),
+        (ELEVENTH / "raft-journal.jsonl.gz", [45, 117, 165, 204]),
     ],
     ids=[
         "1-gossip",
@@ -52,6 +65,7 @@ def swimnomad(
         "8-raft",
         "9-raft",
         "10-raft",
+        "11-raft",
     ],
 )
 def test_released_journal_replays_identically(
@@ -66,7 +80,9 @@ def test_released_journal_replays_identically(
 
 @pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
 @pytest.mark.parametrize(
-    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
+    "release",
+    [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH],
+    ids=lambda path: path.name,
 )
 def test_released_journal_with_product_and_raft_replays(
     swimnomad: CommandLine, release: Path, node: str
@@ -131,6 +147,7 @@ def test_replay_mismatch_reports_line_and_release(
         (EIGHTH, "raft"),
         (NINTH, "raft"),
         (TENTH, "raft"),
+        (ELEVENTH, "raft"),
     ],
 )
 def test_released_record_loads_fully_and_renders(
@@ -163,7 +180,9 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
 
 @pytest.mark.parametrize("name", ["incident.yaml", "probed.yaml"])
 @pytest.mark.parametrize(
-    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
+    "release",
+    [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH],
+    ids=lambda path: path.name,
 )
 def test_files_written_by_later_releases_still_run(
     swimnomad: CommandLine, release: Path, name: str
@@ -172,7 +191,7 @@ def test_files_written_by_later_releases_still_run(
 
 
 @pytest.mark.parametrize(
-    "release", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
+    "release", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH], ids=lambda path: path.name
 )
 def test_saved_cluster_state_gives_the_released_cause(
     swimnomad: CommandLine, release: Path

@@ -1,7 +1,5 @@
 """`swimnomad report`: generate an HTML report from a recorded run."""
 
-import shlex
-from contextlib import suppress
 from pathlib import Path
 lazy import webbrowser
 
@@ -13,9 +11,6 @@ from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
 from swimnomad.cli.simulate.run_options import refuse_stdout
-lazy from swimnomad.base.texts import decompressed
-lazy from swimnomad.errors import UsageError
-lazy from swimnomad.tools.captures.files import is_capture
 lazy from swimnomad.tools.report.page import write_page
 
 
@@ -43,24 +38,10 @@ def command(record: Path, output: Path | None, *, open_browser: bool) -> None:
     page = record.parent / PAGE_NAME if output is None else output
     if page.is_dir():
         page /= PAGE_NAME
-    try:
-        write_page_of(record, page)
-    except UsageError:
-        if not _is_capture(record):
-            raise
-        remedy = f"list its packets with `swimnomad replay {shlex.quote(str(record))} --packets`"
-        raise UsageError(f"{record}: this is a packet capture, not a record; {remedy}") from None
+    write_page_of(record, page)
     click.echo(f"written: {page}")
     if open_browser:
         open_page(page)
-
-
-def _is_capture(path: Path) -> bool:
-    if not path.is_file():
-        return False
-    with suppress(OSError, UsageError), path.open("rb") as file, decompressed(file) as plain:
-        return is_capture(plain)
-    return False
 
 
 def write_page_of(record: Path, page: Path) -> None:

@@ -1,11 +1,14 @@
 """Read record files, including truncated ones."""
 
 import os
+import shlex
+from io import BufferedReader, BytesIO
 from pathlib import Path
 
 from swimnomad.base.texts import decode_chunks, decompressed
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.record import Ending, RecordLine, RunRecord, decode_header, decode_line
+lazy from swimnomad.tools.captures.files import is_capture
 
 RECORD_BYTES_MAX = 512 * 1024 * 1024
 
@@ -54,6 +57,9 @@ def read_record_bytes(path: Path) -> bytes:
             data = plain.read(RECORD_BYTES_MAX + 1)
     except (OSError, ValueError, UsageError) as error:  # ValueError: the path is invalid.
         raise UsageError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
+    if not data.startswith(b"{") and is_capture(BufferedReader(BytesIO(data))):
+        remedy = f"list its packets with `swimnomad replay {shlex.quote(str(path))} --packets`"
+        raise UsageError(f"{path}: this is a packet capture, not a record; {remedy}")
     if len(data) > RECORD_BYTES_MAX:
         raise UsageError(f"{path}: the record is larger than {RECORD_BYTES_MAX} bytes")
     # After a power failure, a file may end in NUL bytes where data was never written.

@@ -91,7 +91,7 @@ FIELDS = [
     *("updates_sent", "update_half_s", "update_p99_s", "update_all_s", "updates_missed"),
     *("update_spread", "queue_growth", "unhealthy_entries", "unhealthy_periods"),
     *("ring_write_outage_s", "ring_read_outage_s", "ring_outages", "ring_outage_is_lower_bound"),
-    *("all_down_s", "ineffective_steps", "unsimulated", "backing"),
+    *("all_down_s", "ineffective_steps", "unsimulated", "backing", "ends_in_fault"),
     *("ring_failed_writes", "ring_failed_reads", "figures", "figure_definitions"),
 ]
 HOLDS = """\

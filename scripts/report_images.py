@@ -76,7 +76,6 @@ REPORTS: Mapping[str, Report] = {
         {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
     ),
     "gc-pause": Report({"timeline": "#timeline"}),
-    "scale-in": Report({"charts": "#charts .charts"}, options=("--on", "model")),
     "replace-fleet": Report(
         {"charts": "#charts .charts"},
         options=("--on", "model", "--set", "steps[0].rolling.batch=50"),

@@ -2,7 +2,8 @@
 
 A `console` block contains one command after `$ `, followed by its standard output. If the
 output is just `…`, only the exit status is checked. Among other lines, a line with only `…` stands
-for any number of lines. A `yaml` block that starts with `# NAME.yaml` is saved as an input file.
+for any number of lines. A `yaml` block that starts with `# NAME.yaml` is saved as an input file,
+and so is a `python` block that follows the name of its file.
 
 After changing the program's output, update the docs with `python -m tests.doc_examples`.
 """
@@ -30,6 +31,7 @@ PAGES = (
 VARIES = "…\n"
 _CONSOLE = re.compile(r"^```console\n\$ (.+)\n((?s:.*?))^```", re.MULTILINE)
 _FILE = re.compile(r"^```yaml\n(# (\S+\.yaml)\n(?s:.*?))^```", re.MULTILINE)
+_PYTHON_FILE = re.compile(r"`(\w+\.py)`:\n\n```python\n((?s:.*?))^```", re.MULTILINE)
 _REAL_TIME = re.compile(r"(?<=simulated in ).+")
 
 
@@ -55,7 +57,10 @@ def examples(page: str) -> list[Example]:
 
 def save_files(page: str, directory: Path) -> None:
     """Write a page's example files to disk."""
-    for content, name in _FILE.findall((ROOT / page).read_text()):
+    text = (ROOT / page).read_text()
+    for content, name in _FILE.findall(text):
+        (directory / name).write_text(content)
+    for name, content in _PYTHON_FILE.findall(text):
         (directory / name).write_text(content)
 
 

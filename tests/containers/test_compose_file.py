@@ -1,6 +1,5 @@
 """Startup, inspection, failures and shutdown of the `docker-compose.yml` cluster."""
 
-import json
 import os
 import re
 import subprocess
@@ -25,7 +24,7 @@ from tests.containers.containers_support import (
     wait_until_seen,
 )
 from tests.containers.shipped_cluster import copy_compose_files
-from tests.scripting.test_cluster import assert_failover
+from tests.doc_examples import save_files
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 SERVERS = {f"s{number}.global" for number in range(1, 6)}
@@ -48,11 +47,18 @@ def cluster() -> Iterator[None]:
         assert docker(kind, "ls", "--quiet", "--filter", label) == ""
 
 
+DURATION = re.compile(r"[\d.]+ m?s\b")
+
+
 # Keep this test first: it needs the ports that `cluster` publishes.
 @pytest.mark.smoke
 def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     readme = (ROOT / "README.md").read_text()
-    example = re.search(r"^```sh\n(docker compose .*?)^```", readme, re.M | re.S)[1]
+    section = readme.partition("## Compose")[2].partition("\n## ")[0]
+    example, shown = (
+        "".join(re.findall(rf"^```{kind}\n(.*?)^```", section, re.M | re.S))
+        for kind in ("sh", "text")
+    )
     site, directory = tmp_path / "site", tmp_path / "readme-example"
     environment = {**os.environ, "SWIMNOMAD_COMPILE": "none", "XDG_STATE_HOME": str(tmp_path)}
     install = [sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--no-build-isolation"]
@@ -60,7 +66,7 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
         [*install, "--ignore-installed", "--target", site, ROOT], env=environment, check=True
     )
     copy_compose_files(directory)
-    (directory / "scenarios").symlink_to(ROOT / "scenarios")
+    save_files("README.md", directory)
     path = f"{site / 'bin'}:{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
     environment |= {"PYTHONPATH": str(site), "PATH": path}
 
@@ -76,10 +82,7 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     finally:
         shell("docker compose down --volumes --timeout 0")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert_failover(done.stdout)
-    members = json.loads(done.stdout.splitlines()[-1])["Members"]
-    assert [member["Status"] for member in members] == ["alive"] * 5
-    assert (directory / "crash.html").exists()
+    assert DURATION.sub("", done.stdout) == DURATION.sub("", shown)
 
 
 @pytest.mark.parametrize("service", PORTS)

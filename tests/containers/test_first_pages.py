@@ -12,6 +12,7 @@ import pytest
 
 from tests.containers.containers_support import ROOT
 from tests.containers.shipped_cluster import shipped_cluster
+from tests.doc_examples import save_files
 from tests.tools.served.gossip.test_real_peers import in_namespace
 
 PAGES = ("tutorial.md", "reference/agent-api.md", "reference/rpc.md")
@@ -20,9 +21,8 @@ SEPARATOR = "-- end of block --"
 
 def blocks_of(page, directory, skipped):
     """Save a page's Python files, and return its shell blocks, each with its JSON."""
+    save_files(f"docs/{page}", directory)
     text = (ROOT / "docs" / page).read_text()
-    for name, code in re.findall(r"(?s)`(\w+\.py)`:\n\n```python\n(.*?)```", text):
-        (directory / name).write_text(code)
     blocks = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```json\n(.*?)```)?", text)
     return [block for block in blocks if not block[0].startswith(skipped)]
 

@@ -17,11 +17,12 @@ from tests.tools.served.gossip import real_peers
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("namespaces", "ip")]
 PAGE = (real_peers.ROOT / "docs/how-to/real-peers.md").read_text()
 SHELL_BLOCK = re.compile(r"(?s)```sh\n(.*?)```")
-README_SCRIPT, README_SERF = (
-    block
-    for block in SHELL_BLOCK.findall((real_peers.ROOT / "README.md").read_text())
-    if "--on sim" in block
-)
+ON_SERVED_NODES = """
+swimnomad cluster up --on sim -n 5 --detach
+python scenarios/crash_anywhere.py --attach local
+curl -s 127.0.0.1:4646/v1/agent/members
+swimnomad cluster down
+"""
 
 
 def end_group(process):
@@ -61,9 +62,7 @@ def in_namespace(directory, script):
 
 
 @pytest.mark.needs("serf", "consul")
-@pytest.mark.parametrize(
-    "script", [*SHELL_BLOCK.findall(PAGE), README_SERF], ids=["serf", "consul", "readme"]
-)
+@pytest.mark.parametrize("script", SHELL_BLOCK.findall(PAGE), ids=["serf", "consul"])
 def test_shell_example_prints_what_its_comments_say(tmp_path, script):
     output, comments = in_namespace(tmp_path, script), re.findall("# (.+)", script)
     assert comments
@@ -72,9 +71,9 @@ def test_shell_example_prints_what_its_comments_say(tmp_path, script):
 
 
 @pytest.mark.needs("curl")
-def test_readme_script_and_query_run_on_served_nodes(tmp_path):
+def test_script_and_query_run_on_served_nodes(tmp_path):
     (tmp_path / "scenarios").symlink_to(real_peers.ROOT / "scenarios")
-    output = in_namespace(tmp_path, README_SCRIPT)
+    output = in_namespace(tmp_path, ON_SERVED_NODES)
     assert_failover(output)
     assert output.count('"Status":"alive"') == 5
 

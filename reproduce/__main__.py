@@ -8,7 +8,6 @@ as they were.
 import argparse
 import json
 import os
-import platform
 import sys
 import time
 from pathlib import Path
@@ -58,8 +57,7 @@ def measure(given: argparse.Namespace) -> Session:
         started, used = time.perf_counter(), processor_seconds()
         measurements = EXPERIMENTS[name](effort)
         wall, cpu = time.perf_counter() - started, processor_seconds() - used
-        python = platform.python_version()
-        runs.append(Run(name, tuple(measurements), wall, cpu, given.jobs, python))
+        runs.append(Run(name, tuple(measurements), wall, cpu, given.jobs))
         print(*terminal_lines(runs[-1]), sep="\n", flush=True)
     return Session(tuple(runs), given.seed, given.quick)
 

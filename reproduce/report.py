@@ -24,7 +24,7 @@ class Run(Value, frozen=True):
     """What one experiment yielded, and what it took: seconds on the wall and of processors.
 
     What else runs on the machine lengthens the one and not the other. `jobs` processes shared the
-    work, under the version `python`.
+    work.
     """
 
     name: str
@@ -32,7 +32,6 @@ class Run(Value, frozen=True):
     wall: float
     cpu: float
     jobs: int
-    python: str
 
 
 class Session(Value, frozen=True):
@@ -72,14 +71,12 @@ def page(session: Session) -> str:
     """The whole page in Markdown."""
     runs = session.runs
     rows = sum(len(run.measurements) for run in runs)
-    cpu = sum(run.cpu for run in runs)
     missed = misses(runs)
-    pythons = " and ".join(sorted({run.python for run in runs}))
     size = "Quick runs, too small to judge by" if session.quick else "Full runs"
     lines = [
         HEAD,
         f"{rows} rows, {rows - len(missed)} in band, {len(missed)} missed. {size}, "
-        f"{cpu / 60:.1f} CPU-minutes, seed {session.seed}, Python {pythons}.",
+        f"seed {session.seed}.",
     ]
     for run in runs:
         lines += _section(run)
@@ -99,7 +96,7 @@ def _section(run: Run) -> list[str]:
         "",
         f"## {run.name}",
         "",
-        fill(" ".join(" ".join([*intro, f"CPU time: {run.cpu:.0f} s."]).split()), 100),
+        fill(" ".join(" ".join(intro).split()), 100),
         "",
         f"| {' | '.join(columns)} |",
         "|" + "---|" * len(columns),

@@ -1,9 +1,7 @@
 """The table of cost and detection from ten to a million members, on the model."""
 
-import gc
 from collections.abc import Iterator, Sequence
 from statistics import median
-from time import process_time  # noqa: TID251 - how long the model takes on this machine
 
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
@@ -21,7 +19,7 @@ SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 1
 """Members and seeds."""
 HEADINGS = (
     *("Members", "Seeds", "First failure event", "Detected by all", "Idle traffic per member"),
-    *("Push/pull size", "Maximum joins per second", "CPU for one crash"),
+    *("Push/pull size", "Maximum joins per second"),
 )
 LAN = SwimConfig(name="any")
 
@@ -37,12 +35,10 @@ def growth_lines(sizes: Sequence[tuple[int, int]] = SIZES) -> Iterator[str]:
 def _cells(members: int, seeds: int) -> Iterator[str]:
     scenario = Scenario("growth", "", ScenarioCluster(nodes=members), NetworkSpec(), (), ())
     sizes = message_sizes(scenario, is_compressed=True)
-    crashes, seconds = [], []
-    for seed in range(seeds):
-        gc.collect()
-        start = process_time()
-        crashes.append(crash_one(ModelCluster(members, SerfConfig(swim=LAN), seed, sizes=sizes)))
-        seconds.append(process_time() - start)
+    clusters = (
+        ModelCluster(members, SerfConfig(swim=LAN), seed, sizes=sizes) for seed in range(seeds)
+    )
+    crashes = list(map(crash_one, clusters))
     yield f"{median(one.first for one in crashes):.1f} s"
     yield f"{median(one.last for one in crashes):.1f} s"
     # In one interval every member begins exactly one push/pull.
@@ -53,4 +49,3 @@ def _cells(members: int, seeds: int) -> Iterator[str]:
     datagrams = LAN.gossip_nodes / LAN.gossip_interval + 2 / LAN.probe_interval
     room = datagrams * (LAN.packet_bytes_max // sizes.gossip[ALIVE_MESSAGE])
     yield f"{room / retransmit_limit(LAN.retransmit_mult, members):.1f}"
-    yield f"{median(seconds):.2f} s" if median(seconds) >= 0.005 else "under 0.01 s"

@@ -17,7 +17,7 @@ ROW = Expectation("row", "a quantity", "a source", "10", near(10, 1))
 
 
 def run_of(name: str, *measurements: Measurement) -> Run:
-    return Run(name, measurements, 3.0, 5.0, 2, "3.11")
+    return Run(name, measurements, 3.0, 5.0, 2)
 
 
 def measured(value: float, key: str = "row") -> Measurement:

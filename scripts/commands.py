@@ -4,7 +4,7 @@ import inspect
 import re
 import textwrap
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import click
@@ -18,7 +18,8 @@ INTRODUCTION = """\
 # Commands
 
 `swimnomad COMMAND --help` prints the same information. Long options also work with a single dash,
-as in Nomad: `-node` is the same as `--node`.
+as in Nomad: `-node` is the same as `--node`. This page has a usage line for each command that takes
+arguments besides its options and subcommands.
 
 The exit status is 0 on success, 1 on failure or an unknown outcome, and 2 for invalid usage or an
 invalid file. Errors are printed to standard error.
@@ -26,6 +27,11 @@ invalid file. Errors are printed to standard error.
 SHARED_INTRODUCTION = """\
 Several commands have these options, and each command links to the ones that it accepts. If a
 command describes an option of the same name in its own table, that description applies instead."""
+CONNECTION_LINK = "the [connection options](#connection-options)"
+SECTION_LINKS = {"Operate a cluster": (CONNECTION_LINK, "[`--json`](#shared-options)")}
+"""The links to the options that nearly all commands of a section accept, by its heading."""
+PLAIN_USAGES = ("[OPTIONS]", "[OPTIONS] COMMAND [ARGS]...")
+"""The usages that add nothing to the heading of a command."""
 SHARED_COMMANDS_MIN = 3
 """Number of commands that must have an option for it to be listed under "Shared options"."""
 # Matches an existing code span, or captures an option or a word that Markdown might reformat.
@@ -58,11 +64,16 @@ def render() -> str:
     blocks += ["## Shared options", SHARED_INTRODUCTION, _table(shared)]
     for heading, section in sections.items():
         blocks.append(f"## {heading}")
+        if usual := SECTION_LINKS.get(heading, ()):
+            text = f"These commands accept {_listing(usual)}, unless their entry says otherwise."
+            blocks.append(_wrap(text))
         for ctx in section:
-            blocks += _heading_blocks(ctx)
+            is_top_level = ctx.parent is top
+            blocks.append(f"{'###' if is_top_level else '####'} {ctx.command_path}")
             first = next(other for other in commands if other.command is ctx.command)
             if first is ctx:
-                blocks += _description_blocks(ctx, connection, shared)
+                blocks += _usage_blocks(ctx)
+                blocks += _description_blocks(ctx, connection, shared, usual)
             else:
                 path = first.command_path
                 blocks.append(f"An alias of [`{path}`](#{path.replace(' ', '-')}).")
@@ -113,29 +124,39 @@ def _name(option: Option) -> str:
     return " ".join(word for word in option[0].split() if word.startswith("-"))
 
 
-def _heading_blocks(ctx: click.Context) -> Iterator[str]:
-    """Yield the heading and the usage line of a command."""
-    is_top_level = ctx.parent is not None and ctx.parent.parent is None
-    yield f"{'###' if is_top_level else '####'} {ctx.command_path}"
-    yield f"```text\n{' '.join([ctx.command_path, *ctx.command.collect_usage_pieces(ctx)])}\n```"
+def _usage_blocks(ctx: click.Context) -> Iterator[str]:
+    """Yield the usage line of a command, if it takes arguments."""
+    if (usage := " ".join(ctx.command.collect_usage_pieces(ctx))) not in PLAIN_USAGES:
+        yield f"```text\n{ctx.command_path} {usage}\n```"
 
 
 def _description_blocks(
-    ctx: click.Context, connection: list[Option], shared: list[Option]
+    ctx: click.Context, connection: list[Option], shared: list[Option], usual: Sequence[str]
 ) -> Iterator[str]:
-    """Yield the help text and the options of a command, with links to those that it shares."""
+    """Yield the help text and the options of a command, with links to those that it shares.
+
+    The `usual` links appear at the start of the command's section, and are not repeated.
+    """
     for paragraph in inspect.cleandoc(ctx.command.help or "").split("\n\n"):
         yield _wrap(_markdown(" ".join(paragraph.split())))
     options, links = _options(ctx), []
     if set(connection) <= set(options):
         options = [option for option in options if option not in connection]
-        links.append("the [connection options](#connection-options)")
+        links.append(CONNECTION_LINK)
     links += [f"[`{_name(option)}`](#shared-options)" for option in options if option in shared]
+    if usual and set(usual) <= set(links):
+        lead, links = "Also accepts", [link for link in links if link not in usual]
+    else:
+        lead = "Accepts only" if usual else "Accepts"
     if links:
-        *others, last = links
-        yield _wrap(f"Accepts {', '.join(others)} and {last}." if others else f"Accepts {last}.")
+        yield _wrap(f"{lead} {_listing(links)}.")
     if own := [option for option in options if option not in shared]:
         yield _table(own)
+
+
+def _listing(items: Sequence[str]) -> str:
+    *others, last = items
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def _wrap(text: str) -> str:

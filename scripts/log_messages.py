@@ -32,11 +32,11 @@ def wrapped(text: str) -> str:
 
 def entry_blocks(entry: CatalogEntry) -> Iterator[str]:
     """Yield the Markdown blocks of one entry."""
-    wordings: list[str] = []
-    for wording in map(shown, entry.text):
-        # Some wordings only match a line that lacks the optional end of another.
-        if not any(other.startswith(wording) for other in wordings):
-            wordings.append(wording)
+    known = dict.fromkeys(map(shown, entry.text))
+    # Some wordings only match a line that lacks the optional end of another.
+    wordings = [
+        one for one in known if not any(other.startswith(one) for other in known if other != one)
+    ]
     yield "\n".join(["```text", *wordings, "```"])
     yield wrapped(f"{'**Harmless.** ' if entry.harmless else ''}{entry.meaning} {entry.check}")
 

@@ -5,13 +5,14 @@ import inspect
 import re
 import textwrap
 from annotationlib import Format, get_annotations
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import cache
 from importlib import import_module
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any
 
 import swimnomad
+from swimnomad import AsyncMember, BlockingMember
 from swimnomad.scenario.files.reference import DOCS, with_tables
 from swimnomad.scenario.results.measures import all_figures
 from swimnomad.scenario.results.result import Result, declared_figures
@@ -29,14 +30,29 @@ SCENARIO_LANGUAGE = {
     "steps": """\
 [Scenario files](scenarios.md#steps) describes what each step does. In Python, the names of steps
 and arguments have underscores in place of hyphens. The argument `for` is named `duration`, and
-`from` is named `from_`. Because every step has the [option](#stepoptions) `timeout`, the `timeout`
-arguments of `rolling` and `rollout` are named `rolling_timeout` and `rollout_timeout`.""",
+`from` is named `from_`.
+
+Besides the arguments in its signature, every step takes the keyword arguments of
+[`StepOptions`](#stepoptions). Because `timeout` is one of them, the `timeout` arguments of
+`rolling` and `rollout` are named `rolling_timeout` and `rollout_timeout`.""",
     "checks": """\
 [Scenario files](scenarios.md#available-checks) describes when each check passes. In Python, the
 names of checks and arguments have underscores in place of hyphens, and the argument `as` is named
 `as_`.""",
 }
 """The exports whose methods are described in scenarios.md, each with a note on their names."""
+RESULT_NOTE = "[Results](results.md) describes the other fields, and how each figure is measured."
+DESCRIBED_IN_RESULTS = """
+    headline facts notes excused_reports leave_failure_events leaves_taken_for_crashes
+    user_events events_lost events_replayed tag_spread_s queue_peak queue_growth
+    updates_sent update_half_s update_p99_s update_all_s updates_missed
+    unhealthy_entries ring_write_outage_s ring_read_outage_s ring_failed_writes ring_failed_reads
+    leader_changes leaderless_s leaderless_is_lower_bound leaderless_periods
+    write_outage_s write_outage_count write_outage_total_s write_outage_is_lower_bound
+    recovered lost_quorum lost_data all_down_s failed_members clients_down running_clients_down
+    fault_costs mtu unobserved late_steps ineffective_steps
+"""
+"""The fields of `Result` that results.md describes in full. This page gives only their types."""
 _SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n")
 _ROW = re.compile(r"^(\w+): ", re.MULTILINE)
 _TABLE = re.compile(r"<!-- (steps|checks)\b(.*?)<!-- end -->", re.DOTALL)
@@ -57,19 +73,24 @@ def entry(name: str) -> Iterator[str]:
         yield from function(name, value)
     elif inspect.isclass(value):
         if "__init__" in vars(value) and not hasattr(value, "__dataclass_fields__"):
-            yield signature(name, value.__init__)
+            yield code(signature(name, value.__init__))
         elif fields := annotated_fields(value):
             yield code("\n".join(fields))
-        yield from prose(vars(value).get("__doc__") or "")
-        for kind in all_figures() if value is Result else ():
-            yield code("\n".join(annotated_fields(kind)))
-            yield from prose(kind.__doc__ or "")
+        omitted = DESCRIBED_IN_RESULTS.split() if value is Result else ()
+        yield from prose(vars(value).get("__doc__") or "", omitted)
+        if value is Result:
+            yield RESULT_NOTE
+            for kind in all_figures():
+                yield code("\n".join(annotated_fields(kind)))
+                yield from prose(kind.__doc__ or "", omitted)
         yield from members(name, value)
     elif type(value).__module__.startswith("swimnomad."):
         yield from prose(inspect.getdoc(value) or "")
         if name in SCENARIO_LANGUAGE:
             yield SCENARIO_LANGUAGE[name]
-        yield from members(name, type(value))
+            yield from linked_signatures(name, type(value))
+        else:
+            yield from members(name, type(value))
     else:
         yield from alias(name)
 
@@ -89,21 +110,26 @@ def annotated_fields(kind: type) -> list[str]:
                 assert isinstance(annotation, ast.Subscript)
                 assert isinstance(annotation.slice, ast.Tuple)
                 annotation = annotation.slice.elts[0]
-                lines.append(f"# {declared_figures()[name].about}")
+                is_in_docstring = re.search(rf"^ +{name}: ", kind.__doc__ or "", re.MULTILINE)
+                if not is_in_docstring and name not in DESCRIBED_IN_RESULTS.split():
+                    lines.append(f"# {declared_figures()[name].about}")
             line = f"{name}: {ast.unparse(annotation)}"
             lines.append(line.replace("'", '"'))
     return lines
 
 
 def members(owner: str, kind: type) -> Iterator[str]:
-    """Yield the blocks for the public properties and methods that a class defines.
-
-    The methods of a generated base class are listed once, with the instance that exposes only them.
-    """
-    classes = [kind] if owner[0].isupper() else kind.__mro__
-    for name, value in (item for one in classes for item in vars(one).items()):
-        if name.startswith("_"):
-            continue
+    """Yield the blocks for the public properties and methods that a class defines."""
+    attributes = public_attributes(owner, kind)
+    if kind is BlockingMember:
+        same = [name for name in attributes if differs_only_in_await(name)]
+        names = ", ".join(f"`{name}`" for name in same)
+        yield wrap(
+            "These methods have the same arguments and results as those of "
+            f"[`AsyncMember`](#asyncmember), and are called without `await`: {names}."
+        )
+        attributes = {name: value for name, value in attributes.items() if name not in same}
+    for name, value in attributes.items():
         if isinstance(value, property) and value.fget is not None:
             yield f"### `{owner}.{name}`"
             annotations = get_annotations(value.fget, format=Format.STRING)
@@ -111,37 +137,72 @@ def members(owner: str, kind: type) -> Iterator[str]:
             yield from prose(inspect.getdoc(value) or "")
         elif inspect.isfunction(value):
             yield f"### `{owner}.{name}`"
-            if link := scenario_links().get((owner, name)):
-                yield signature(name, value)
-                yield f"See {link}."
-            else:
-                yield from function(name, value)
+            yield from function(name, value)
+
+
+def public_attributes(owner: str, kind: type) -> dict[str, Any]:
+    """Return the public attributes that a class defines, by name.
+
+    The methods of a generated base class are listed once, with the instance that exposes only them.
+    """
+    classes = [kind] if owner[0].isupper() else kind.__mro__
+    return {
+        name: value
+        for one in classes
+        for name, value in vars(one).items()
+        if not name.startswith("_")
+    }
+
+
+def differs_only_in_await(name: str) -> bool:
+    """Return whether a method of `BlockingMember` has the same signature in `AsyncMember`."""
+    blocking, asynchronous = (
+        inspect.signature(getattr(kind, name), annotation_format=Format.STRING)
+        for kind in (BlockingMember, AsyncMember)
+    )
+    return blocking == asynchronous
+
+
+def linked_signatures(owner: str, kind: type) -> Iterator[str]:
+    """Yield the signatures of the steps or checks, grouped by the section that describes them."""
+    methods = public_attributes(owner, kind)
+    sections = {name: scenario_sections()[owner, name] for name in methods}
+    has_several = len(set(sections.values())) > 1
+    for title, names in groupby(sections, sections.__getitem__):
+        if has_several:
+            yield f"Described under [{title}](scenarios.md#{title.lower().replace(' ', '-')}):"
+        lines = (signature(f"{owner}.{name}", methods[name], has_options=False) for name in names)
+        yield code("\n".join(lines))
 
 
 @cache
-def scenario_links() -> dict[tuple[str, str], str]:
-    """Return a link to the description of each step and check, by export and method name."""
+def scenario_sections() -> dict[tuple[str, str], str]:
+    """Return the title of the section on each step and check, by export and method name."""
     # The stored page lacks a new step until its own generator has run.
     page = with_tables((DOCS / "reference" / "scenarios.md").read_text(encoding="utf-8"))
-    links = {}
-    for section in re.split(r"^#+ ", page, flags=re.MULTILINE):
-        anchor = section.partition("\n")[0].lower().replace(" ", "-")
-        for owner, table in _TABLE.findall(section):
-            for word in _FIRST_CELL.findall(table):
-                links[owner, python_name(word)] = f"[`{word}`](scenarios.md#{anchor})"
-    return links
+    return {
+        (owner, python_name(word)): section.partition("\n")[0]
+        for section in re.split(r"^#+ ", page, flags=re.MULTILINE)
+        for owner, table in _TABLE.findall(section)
+        for word in _FIRST_CELL.findall(table)
+    }
 
 
 def function(name: str, value: Callable[..., Any]) -> Iterator[str]:
-    yield signature(name, value)
+    yield code(signature(name, value))
     yield from prose(inspect.getdoc(value) or "")
 
 
-def signature(name: str, value: Callable[..., Any]) -> str:
-    """Return a signature as it is declared, without `self`."""
+def signature(name: str, value: Callable[..., Any], *, has_options: bool = True) -> str:
+    """Return a signature as it is declared, without `self`.
+
+    If `has_options` is false, the `**` parameter is left out too.
+    """
     (node,) = ast.parse(textwrap.dedent(inspect.getsource(value))).body
     assert isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
     node.args.args = [one for one in node.args.args if one.arg != "self"]
+    if not has_options:
+        node.args.kwarg = None
     returns = ast.unparse(node.returns) if node.returns else "None"
     tail = "" if returns in ("T", "CheckSpec") or node.name == "__init__" else f" -> {returns}"
     head = f"{'async ' if isinstance(node, ast.AsyncFunctionDef) else ''}{name}("
@@ -151,7 +212,7 @@ def signature(name: str, value: Callable[..., Any]) -> str:
     lines = textwrap.wrap(
         text, 100, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False
     )
-    return code("\n".join(lines).replace("\0", " "))
+    return "\n".join(lines).replace("\0", " ")
 
 
 def alias(name: str) -> Iterator[str]:
@@ -175,8 +236,8 @@ def alias(name: str) -> Iterator[str]:
                 yield from prose(ast.literal_eval(below.value))
 
 
-def prose(doc: str) -> Iterator[str]:
-    """Yield a Google-style docstring as Markdown blocks."""
+def prose(doc: str, omitted: Collection[str] = ()) -> Iterator[str]:
+    """Yield a Google-style docstring as Markdown blocks, without the entries in `omitted`."""
     for block in filter(None, inspect.cleandoc(doc).split("\n\n")):
         if section := _SECTION.match(block):
             body = textwrap.dedent(block[section.end() :])
@@ -185,8 +246,12 @@ def prose(doc: str) -> Iterator[str]:
             items = [
                 f"- {lead}`{name}`: {text}"
                 for name, text in zip(rows[::2], rows[1::2], strict=True)
+                if name not in omitted
             ]
-            yield "\n".join(wrap(one, "  ") for one in items) or wrap(f"{section[1]}: {before}")
+            if items:
+                yield "\n".join(wrap(one, "  ") for one in items)
+            elif not rows:
+                yield wrap(f"{section[1]}: {before}")
         elif block.startswith("    "):
             yield code(textwrap.dedent(block))
         else:

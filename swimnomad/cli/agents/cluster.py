@@ -178,8 +178,8 @@ def up(*, detach: bool, **given: Any) -> int:  # noqa: ANN401
     """Start a cluster and wait until it elects a leader.
 
     Servers are named s1, s2, ... and client nodes c1, c2, ... The command also waits for every
-    client node to be ready. Failed servers remain Raft peers until you remove them with
-    `force-leave`.
+    client node to be ready. Except with Nomad's profile or `cleanup: true`, failed servers remain
+    Raft peers until `force-leave`.
 
     FILE is a scenario file. Its `cluster` and `network` describe and name the nodes, and flags
     replace its values. Its steps do not run.

@@ -266,7 +266,7 @@ def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -
         "No harm was observed in 3 runs.",
         "The timings are based on the lan profile.",
         "passed: 3 of 3 seeds (43.9% to 100%)",
-        "convergence: 0.076 s in the median run",
+        "convergence: 0.076 s in the median run, and 0.114 s in the worst (seed 5)",
         "Ranges in parentheses are 95% confidence intervals.",
         "",
         "seeds 3..5: passed",

@@ -165,7 +165,8 @@ def _loss_text(losses: Mapping[Request, Sequence[QuorumLoss]], facts: Facts, now
     longest = max(first, key=lambda one: one.length(now))
     others = f", and {plural(len(first) - 1, 'more time')}" if first[1:] else ""
     extent = extent_text(longest, now, _place_text(longest, facts))
-    cause = f"without {some_names(longest.failing)}" if longest.failing else "with too few entries"
+    failing = list(longest.failing)
+    cause = f"without {some_names(failing)}" if failing else "with too few entries"
     text = f"{cause}, {listed(list(losses))} had no quorum {extent}{others}"
     worst = {name: max(one.fraction or 0.0 for one in its) for name, its in losses.items()}
     amounts = [f"{show_fraction(fraction)} of the {name}" for name, fraction in worst.items()]

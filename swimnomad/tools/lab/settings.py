@@ -96,14 +96,15 @@ class Difference(NamedTuple):
     after: str
 
 
-def check_steps(scenario: Scenario) -> None:
-    """Check that the cluster of a scenario can run its steps.
+def check_steps(scenario: Scenario, cluster: ScenarioCluster) -> None:
+    """Check that another cluster can run all steps that the scenario's own cluster can.
 
     Raises:
         ConfigError: If it cannot. The message names the first such step.
     """
-    for problem in problems(scenario, "sim"):
-        if place := re.match(r"steps\[(\d+)\]", problem.key):
+    known = {problem.key for problem in problems(scenario, "sim")}
+    for problem in problems(msgspec.structs.replace(scenario, cluster=cluster), "sim"):
+        if problem.key not in known and (place := re.match(r"steps\[(\d+)\]", problem.key)):
             step = scenario.steps[int(place[1])].planned_text()
             raise ConfigError(f"these settings cannot replay `{step}`: {problem.text}")
 

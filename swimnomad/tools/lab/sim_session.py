@@ -272,11 +272,11 @@ class SimSession(LabSession):
         """Return the scenario and the seed with other settings, which must allow every step."""
         stage = self.stage
         scenario, seed = settings.applied_to(stage.scenario, stage.seed)
-        check_steps(scenario)
+        check_steps(stage.scenario, scenario.cluster)
         if stage.is_open:
             done = stage.to_scenario()
             steps = (*done.steps, *(action.step for action in stage.coming))
-            check_steps(msgspec.structs.replace(done, cluster=scenario.cluster, steps=steps))
+            check_steps(msgspec.structs.replace(done, steps=steps), scenario.cluster)
         return scenario, seed
 
     def _user_actions(self) -> list[Action]:

@@ -64,7 +64,7 @@ class Survey:
                     problems.append(str(error))
                     if isinstance(error, UnsupportedGossip):
                         self._unsupported.add(node.name)
-            node.has_api, node.problem = True, "; ".join(problems)
+            node.has_api, node.problem = True, "; ".join(dict.fromkeys(problems))
 
         asked = running(members)
         await run_for_each(examine, asked)

@@ -15,11 +15,10 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import RECURRENCES, load_text
 from swimnomad.scenario.launching.building import RunOptions
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import all_steps
 from tests.cpu_budget import cpu_budget
 from tests.properties.schema_keys import subkeys
-from tests.properties.schema_scenarios import CHECK, Draft
+from tests.properties.schema_scenarios import CHECK, STEPS, Draft
 
 REMARK = re.compile("observed for|the run ended .* without waiting for")
 """The words with which a check says that its verdict holds only for the observed time."""

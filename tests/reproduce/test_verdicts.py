@@ -77,5 +77,5 @@ def test_real_ring_fails_real_writes_without_two_ingesters():
     run = run_real("rollout", "dskit", ROLLOUT)
     assert run.verdicts, run.measured
     assert run.verdicts.outcomes == ["passed", "failed"]
-    assert "without node-1, node-2, writes had no quorum" in run.measured[0]
+    assert "without node-1 and node-2, writes had no quorum" in run.measured[0]
     assert compare(run, seeds_min=1).differing == []

@@ -11,7 +11,7 @@ const DESCRIBED_MAX = 8;
 export class PeriodLane {
   constructor(lane, scale, top) {
     Object.assign(this, { lane, scale, top });
-    this.height = lane.rows * ROW + 7;
+    this.height = lane.rows * ROW + 4;
   }
 
   draw() {

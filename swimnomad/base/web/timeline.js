@@ -14,7 +14,7 @@ import { axisLabel, clock, count, duration, refutation } from "./words.js";
 const FEW = 12; // up to this many nodes, all lanes are shown
 const MANY = 40; // above this many lanes, they are drawn shorter
 const MOST = 2000; // lanes that a browser can draw in a second
-const EXTRA = 26; // px; height of the lanes that are not nodes
+const EXTRA = 23; // px; height of the lanes that are not nodes
 
 export class Timeline {
   constructor(run, cursor) {

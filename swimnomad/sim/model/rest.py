@@ -80,7 +80,8 @@ class ModelGossip(GossipPart):
             rounds = members["round"]["deadline"][side[members["is_probing"][side]]]
             activity.next_timer = min(activity.next_timer, *times, *rounds[:1], math.inf)
         heap = self._heap(layout.INPUT_HEAP)
-        late = heap["time"][heap["time"] > self.now + self.round_trip]
+        # The request of a routine push/pull arrives only after its handshake.
+        late = heap["time"][heap["time"] > self.now + 2 * self.round_trip]
         activity.next_timer = float(late.min(initial=activity.next_timer))
         return activity
 

@@ -152,3 +152,15 @@ def test_manual_lists_all_supported_keys() -> None:
     page = (ROOT / "docs" / "explanation" / "scale.md").read_text()
     words = (*modelled(STEPS), *modelled(CHECKS), *SETTINGS)
     assert not [word for word in words if f"`{word}`" not in page]
+
+
+def test_push_pull_in_its_handshake_leaves_the_pool_at_rest():
+    """With a push/pull every 20 ms, some handshake is in progress at nearly every moment."""
+    text = """
+    cluster: {product: memberlist, nodes: 30, start: converged,
+              overrides: {push_pull_interval: 20ms}}
+    network: {latency: 20ms}
+    expect: [flaps: 0]
+    duration: 5s
+    """
+    assert run_scenario(load_text(text, "model"), 1, RunOptions(on="model")).passed

@@ -31,6 +31,10 @@ def served(base, clients=1):
     return ServedCluster(bare_scenario(cluster), PortOptions(base))
 
 
+async def skip(cluster, seconds):
+    await cluster.complete(cluster.backend.wait_until(cluster.backend.now + seconds), skips=True)
+
+
 def break_part(cluster, name, part):
     def fail(*_):
         raise RuntimeError("planted")
@@ -60,12 +64,12 @@ async def test_exception_crashes_only_its_node(number, name, part):
     async with cluster.running():
         cluster.api[name].log.add_sink(lines.append)
         break_part(cluster, name, part)
-        await cluster.skip_to(cluster.backend.now + 30)
+        await skip(cluster, 30)
         assert crashes.reasons == {name: "RuntimeError('planted')"}
         assert [one for one in cluster.names if cluster.condition(one) == "stopped"] == [name]
         assert "RuntimeError: planted" in str(lines)
         cluster.start(name)
-        await cluster.skip_to(cluster.backend.now + 30)
+        await skip(cluster, 30)
         assert (crashes.reasons, cluster.condition(name)) == ({}, "running")
 
 
@@ -76,7 +80,7 @@ async def test_exception_fails_a_test():
     with pytest.raises(RuntimeError, match="planted"):  # noqa: PT012 - either task may raise
         async with cluster.running():
             break_part(cluster, "s2", "core")
-            await cluster.skip_to(cluster.backend.now + 30)
+            await skip(cluster, 30)
 
 
 @pytest.mark.live

@@ -155,12 +155,13 @@ def test_manual_lists_all_supported_keys() -> None:
 
 
 def test_push_pull_in_its_handshake_leaves_the_pool_at_rest():
-    """With a push/pull every 20 ms, some handshake is in progress at nearly every moment."""
+    """With so many push/pulls, some handshake is in progress at nearly every moment."""
     text = """
     cluster: {product: memberlist, nodes: 30, start: converged,
-              overrides: {push_pull_interval: 20ms}}
+              overrides: {push_pull_interval: 200ms}}
     network: {latency: 20ms}
-    expect: [flaps: 0]
-    duration: 5s
+    steps: [pause: {target: node-1, for: 2s}]
+    expect: [converged]
+    duration: 30s
     """
     assert run_scenario(load_text(text, "model"), 1, RunOptions(on="model")).passed

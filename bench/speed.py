@@ -20,11 +20,15 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from importlib.metadata import version
 from pathlib import Path
+
+from packaging.requirements import Requirement
 
 from bench import agents
 
@@ -177,7 +181,18 @@ def export(commit: str, directory: Path) -> bool:
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, check=True)
     if (script := directory / "scripts" / "compile_core.py").exists():
         subprocess.run([sys.executable, script], check=True)
+    _install_outdated_dependencies(directory)
     return True
+
+
+def _install_outdated_dependencies(checkout: Path) -> None:
+    """Put those dependencies into a checkout whose installed version is too new for it."""
+    project = tomllib.loads((checkout / "pyproject.toml").read_text())["project"]
+    required = map(Requirement, project["dependencies"])
+    applying = (one for one in required if one.marker is None or one.marker.evaluate())
+    if outdated := [str(one) for one in applying if version(one.name) not in one.specifier]:
+        install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target"]
+        subprocess.run([*install, str(checkout), *outdated], check=True)
 
 
 def main() -> None:

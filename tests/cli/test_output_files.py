@@ -163,7 +163,9 @@ def test_full_disk_during_journal_write_keeps_result_and_report(words):
 def test_thousand_node_run_without_journal_fits_on_small_disk():
     Path("s.yaml").write_text(THOUSAND)
     done = run_with_size_limit(5_000_000, "--no-journal")
-    assert (done.returncode, done.stderr) == (0, "report: r/report.html\n")
+    # Whether the run is long enough to report its progress depends on the machine.
+    messages = [line for line in done.stderr.splitlines() if not line.startswith("progress: ")]
+    assert (done.returncode, messages) == (0, ["report: r/report.html"])
     assert "\nPASS  " in done.stdout
 
 

@@ -78,6 +78,7 @@ AGENT_TYPES: Mapping[str, Any] = frozendict(
         "encrypt": Key,
         "advertise_addr": str,
         "rejoin_after_leave": bool,
+        "retry_interval": float,
     }
 )
 AUTOPILOT_NOT_SIMULATED = frozendict(
@@ -132,6 +133,8 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     """The IP address that a node announces; empty for its own."""
     rejoin_after_leave: bool = False
     """Whether a node that has left joins the members in its Serf snapshot when it restarts."""
+    retry_interval: float = 2.0
+    """Seconds before an agent retries a failed initial join."""
 
 
 def heartbeat_settings(values: Mapping[str, Any]) -> HeartbeatSettings:

@@ -56,7 +56,7 @@ LAN_ONLY = (*_IN_BLOCK, "reconnect_timeout")
 _BLOCKS = {"raft_multiplier": "performance", **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot")}
 """The other settings that are not at the top level, each with its block."""
 _VERIFY = {name: f"encrypt_{name}" for name in ("verify_incoming", "verify_outgoing")}
-_JOIN_RETRY = 30.0
+_RETRY_INTERVAL = 30.0
 _DEFAULTS = {
     "dead_node_reclaim_time": 30.0,
     "leave_propagate_delay": 3.0,
@@ -130,7 +130,6 @@ _LAUNCHER = Launcher(
 _ENCRYPTION_KEYS = {"encrypt": "encrypt", **{own: name for name, own in _VERIFY.items()}}
 _ASSUMED = {
     **dict.fromkeys(("non_voting_server", "read_replica"), "false"),
-    "retry_interval": "30s",
     "retry_max": "0",
     "raft_snapshot_threshold": "16384",
     "raft_snapshot_interval": "30s",
@@ -170,10 +169,11 @@ _LAYOUT = ConfigLayout(
     is_closed=True,
     keys={
         **_ENCRYPTION_KEYS,
-        "rejoin_after_leave": "rejoin_after_leave",
+        **{name: name for name in ("rejoin_after_leave", "retry_interval")},
         **{name: name for name in ("reconnect_timeout", "raft_protocol", "raft_prevote_disabled")},
         **{f"{block}.{name}": name for name, block in _BLOCKS.items()},
     },
+    other_flags={"retry-interval": "retry_interval"},
     zero_is_default=("reconnect_timeout", "raft_protocol"),
     parts=_PARTS,
     harmless="|".join(_HARMLESS),
@@ -269,7 +269,12 @@ CONSUL = Product(
     aliases=("consul-lan",),
     defaults=_DEFAULTS,
     settings={**{name: name for name in LAN_ONLY}, **_VERIFY},
-    agent_defaults=AgentDefaults(raft_multiplier=5, raft_protocol=3, cleanup_dead_servers=True),
+    agent_defaults=AgentDefaults(
+        raft_multiplier=5,
+        raft_protocol=3,
+        cleanup_dead_servers=True,
+        retry_interval=_RETRY_INTERVAL,
+    ),
     agent_settings={
         name: name
         for name in AGENT_TYPES
@@ -304,7 +309,6 @@ CONSUL = Product(
     wan_profile="wan",
     profile_defaults={"wan": _WAN_DEFAULTS},
     not_simulated=_NOT_SIMULATED,
-    join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
     joining=_JOINING,
     member_tags=_CLIENT_TAGS,
@@ -352,8 +356,13 @@ CONSUL_WAN = Product(
     profiles=("wan",),
     defaults={**_DEFAULTS, **_WAN_DEFAULTS},
     settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
-    agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
-    not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
+    agent_defaults=AgentDefaults(retry_interval=_RETRY_INTERVAL),
+    agent_settings={
+        "encrypt": "encrypt",
+        "advertise_addr": "advertise_addr_wan",
+        "retry_interval": "retry_interval_wan",
+    },
+    not_simulated=("retry_max_wan", "serf_wan_allowed_cidrs"),
     clients_gossip=False,
     member_tags=_WAN_TAGS,
     ignores_old_events="always",
@@ -362,7 +371,6 @@ CONSUL_WAN = Product(
     keeps_keyring=True,
     needs_more="all its members are servers, which must answer RPC",
     has_raft=True,
-    join_retry=_JOIN_RETRY,
     joining=msgspec.structs.replace(
         _JOINING,
         port=8302,
@@ -374,9 +382,13 @@ CONSUL_WAN = Product(
     layout=msgspec.structs.replace(
         _LAYOUT,
         blocks=("gossip_wan",),
-        keys={**_ENCRYPTION_KEYS, "reconnect_timeout_wan": "reconnect_timeout"},
+        keys={
+            **_ENCRYPTION_KEYS,
+            **{f"{name}_wan": name for name in ("reconnect_timeout", "retry_interval")},
+        },
+        other_flags={"retry-interval-wan": "retry_interval"},
         parts={r"^retry_(?:interval|max)_wan$": "joins", r"^(?:gossip_wan\.|serf_wan_a)": "gossip"},
-        assumed={"retry_interval_wan": "30s", "retry_max_wan": "0"},
+        assumed={"retry_max_wan": "0"},
     ),
     serf=True,
     syntax=_syntax,

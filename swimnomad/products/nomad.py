@@ -43,13 +43,14 @@ NOMAD_BLOCKS = {
     **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot"),
     "advertise_addr": "advertise",
     "rejoin_after_leave": "server",
+    "retry_interval": "server.server_join",
 }
 """The block of each setting."""
 NOMAD_KEYS = {
     f"{block}.{name}": name for name, block in NOMAD_BLOCKS.items() if name != "advertise_addr"
-}
+} | {"server.retry_interval": "retry_interval"}
 """The paths of the settings that apply to a whole cluster."""
-ZERO_IS_DEFAULT = ("raft_multiplier", "raft_protocol", *HEARTBEAT_TYPES)
+ZERO_IS_DEFAULT = ("raft_multiplier", "raft_protocol", "retry_interval", *HEARTBEAT_TYPES)
 _CONSUL_OFF = ("auto_advertise", "server_auto_join", "client_auto_join")
 
 
@@ -162,7 +163,6 @@ _LOGS = LogFormat(
 )
 
 _ASSUMED = {
-    **dict.fromkeys(("server.server_join.retry_interval", "server.retry_interval"), "30s"),
     **dict.fromkeys(("server.server_join.retry_max", "server.retry_max"), "0"),
     "server.non_voting_server": "false",
     "server.raft_snapshot_threshold": "8192",
@@ -174,6 +174,7 @@ NOMAD_LAYOUT = ConfigLayout(
     programs=("nomad",),
     markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
     keys=NOMAD_KEYS,
+    other_flags={"retry-interval": "retry_interval"},
     zero_is_default=ZERO_IS_DEFAULT,
     parts={
         r"^leave_on_": "leaves",
@@ -190,7 +191,7 @@ NOMAD = Product(
     title="Nomad",
     profiles=("wan",),
     defaults={"reconnect_timeout": 72 * 3600.0},
-    agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
+    agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True, retry_interval=30.0),
     agent_settings={name: name for name in NOMAD_BLOCKS},
     not_simulated=("leave_on_interrupt", "leave_on_terminate", *_ASSUMED),
     backing=Backing("Nomad", "1.11.3", "Gossip, elections and Autopilot"),
@@ -210,7 +211,6 @@ NOMAD = Product(
     ),
     oldest_version="1.0",
     drops_protocol_2="1.4",
-    join_retry=30.0,
     shutdown=Shutdown(setting="leave_on_terminate"),
     syntax=_syntax,
     layout=NOMAD_LAYOUT,

@@ -222,8 +222,6 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     keeps_raft_stats: bool = False
     """Whether Autopilot judges a silent server by its last response, until gossip marks it failed.
     Source: hashicorp/raft-autopilot, state.go, buildServerState."""
-    join_retry: float = 2.0
-    """Seconds before an agent retries a failed initial join."""
     has_raft: bool = False
     follows_addresses: bool = True
     """Whether servers find a voter at its new address without a leader."""

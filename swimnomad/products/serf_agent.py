@@ -7,6 +7,7 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
+from swimnomad.products.agent_settings import AgentDefaults
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import (
     Launch,
@@ -95,13 +96,14 @@ SERF_AGENT = Product(
         "encrypt": "encrypt_key",
         "advertise_addr": "advertise",
         "rejoin_after_leave": "rejoin_after_leave",
+        "retry_interval": "retry_interval",
     },
     not_simulated=(
         *("leave_on_terminate", "skip_leave_on_interrupt"),
-        *("retry_interval", "retry_max_attempts", "enable_compression", "disable_name_resolution"),
+        *("retry_max_attempts", "enable_compression", "disable_name_resolution"),
         *("query_size_limit", "query_response_size_limit", "user_event_size_limit"),
     ),
-    join_retry=30.0,
+    agent_defaults=AgentDefaults(retry_interval=30.0),
     backing=Backing("Serf", "0.9.4", "Membership, events and queries"),
     layout=ConfigLayout(
         programs=("serf",),
@@ -109,9 +111,11 @@ SERF_AGENT = Product(
         keys={
             **{name: name for name in ("profile", "rejoin_after_leave", *_SETTINGS)},
             "encrypt_key": "encrypt",
+            "retry_interval": "retry_interval",
         },
+        other_flags={"retry-interval": "retry_interval"},
         profile="lan",
-        zero_is_default=_SETTINGS,
+        zero_is_default=(*_SETTINGS, "retry_interval"),
         parts={
             r"^retry_(?:interval|max)|^(?:discover|replay_on_join|replay|rejoin)$": "joins",
             r"^(?:enable_compression|disable_coordinates)$": "traffic",
@@ -122,7 +126,6 @@ SERF_AGENT = Product(
             **dict.fromkeys(("query_size_limit", "query_response_size_limit"), "1024"),
             "user_event_size_limit": "512",
             "replay_on_join": "false",
-            "retry_interval": "30s",
             "retry_max_attempts": "0",
             "protocol": "5",
         },

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from textwrap import indent
 
 from swimnomad.base.durations import duration_text
 from swimnomad.protocol.gossip_settings import SHARES
@@ -17,27 +18,33 @@ def plain(settings: Mapping[str, object]) -> dict[str, object]:
     }
 
 
-def hcl_lines(settings: Mapping[str, object], indent: str = "") -> str:
+def hcl_lines(settings: Mapping[str, object]) -> str:
     """Return aligned HCL attributes."""
     width = max(map(len, settings), default=0)
     return "".join(
-        f"{indent}{name:{width}} = {json.dumps(value, ensure_ascii=False)}\n"
+        f"{name:{width}} = {json.dumps(value, ensure_ascii=False)}\n"
         for name, value in plain(settings).items()
     )
 
 
 def hcl_block(name: str, settings: Mapping[str, object]) -> str:
     """Return an HCL block, or nothing if there are no settings."""
-    return f"{name} {{\n{hcl_lines(settings, '  ')}}}\n" if settings else ""
+    return hcl_blocks(settings, dict.fromkeys(settings, name))
 
 
 def hcl_blocks(settings: Mapping[str, object], blocks: Mapping[str, str]) -> str:
-    """Return settings as HCL, each in its block or, if `blocks` lacks it, at the top level."""
+    """Return settings as HCL, each in its block or, if `blocks` lacks it, at the top level.
+
+    A nested block has a dotted name.
+    """
     grouped: dict[str, dict[str, object]] = {}
+    inner: dict[str, str] = {}
     for name, value in settings.items():
-        grouped.setdefault(blocks.get(name, ""), {})[name] = value
+        block, _, inner[name] = blocks.get(name, "").partition(".")
+        grouped.setdefault(block, {})[name] = value
     top = grouped.pop("", {})
-    return "".join(hcl_block(block, its) for block, its in grouped.items()) + hcl_lines(top)
+    bodies = {block: indent(hcl_blocks(its, inner), "  ") for block, its in grouped.items()}
+    return "".join(f"{block} {{\n{body}}}\n" for block, body in bodies.items()) + hcl_lines(top)
 
 
 def bare(value: object) -> str:

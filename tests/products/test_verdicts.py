@@ -59,6 +59,41 @@ def test_server_without_its_own_address_keeps_retrying_its_join(tmp_path):
     assert run_file(path, seed=1).passed
 
 
+@pytest.mark.parametrize(
+    ("product", "text"),
+    [
+        ("consul", 'retry_interval = "5s"'),
+        ("consul", "args: [agent, -retry-interval=5s]"),
+        ("consul-wan", 'retry_interval_wan = "5s"'),
+        ("nomad", 'server { server_join { retry_interval = "5s" } }'),
+        ("nomad", 'server { retry_interval = "5s" }'),
+        ("serf", '{"retry_interval": "5s"}'),
+    ],
+)
+def test_retry_interval_is_read_and_printed(product, text, tmp_path):
+    for _ in ("the given text", "our own"):
+        path = tmp_path / {"a": "args.yaml", "{": "agent.json"}.get(text[0], "agent.hcl")
+        path.write_text(text)
+        config = read_configuration(path, product_named(product))
+        assert (config.settings, config.unsimulated) == ({"retry_interval": 5.0}, {})
+        text = config.product.render(config.settings)
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(("interval", "outcome"), [("2s", "passed"), ("2m", "failed")])
+def test_node_that_starts_alone_joins_after_its_retry_interval(on, interval, outcome):
+    cluster = f"product: consul, nodes: 3, overrides: {{retry_interval: {interval}}}"
+    steps = "block: {for: 30s}, id: cut", "start: 1"
+    check = "status: {of: node-1, as: alive, seen-by: node-4}, within: 100s, of: cut"
+    assert run(cluster, *steps, expect=[check], on=on).outcome == outcome
+
+
+def test_shipped_kubernetes_servers_have_no_unknown_key():
+    path = Path(__file__).parents[2] / "deploy" / "kubernetes" / "servers.yaml"
+    config = read_configuration(path, product_named("swimnomad"))
+    assert (config.settings["retry_interval"], config.unsimulated) == (5.0, {})
+
+
 def test_consul_limits_the_payload_of_an_event_from_1_22():
     with pytest.raises(ConfigError, match="300"):
         load_scenario(INPUTS / "consul-event-350.yaml")

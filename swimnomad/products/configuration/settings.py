@@ -62,6 +62,7 @@ _SECONDARY = {
     "verify_incoming",
     "verify_outgoing",
     "rejoin_after_leave",
+    "retry_interval",
 }
 """Settings that many runs do not depend on, so an unusable value is unknown, not an error."""
 _DISTINCTIVE = re.compile(

@@ -53,6 +53,8 @@ def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
         yield _pool_note(cluster)
     if cluster.clients and not capabilities(on).is_simulated:
         yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
+    if "retry_interval" in cluster.overrides and not capabilities(on).is_simulated:
+        yield "The agents ignored `retry_interval`, and retried a failed join every second."
     if product.dskit and not capabilities(on).limits_tcp_writers:
         yield (
             f"The model does not simulate {product.title}'s limit on concurrent writers. Under "

@@ -34,7 +34,7 @@ from swimnomad.sim.tcp_packets import TCP_TYPES
 lazy from swimnomad.base.cpu_quotas import SHARE_MIN
 lazy from swimnomad.scenario.spec.validate_payloads import payload_problems
 
-_POSITIVE = ("graceful_timeout", "heartbeat_period", "heartbeat_timeout")
+_POSITIVE = ("graceful_timeout", "heartbeat_period", "heartbeat_timeout", "retry_interval")
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
@@ -164,6 +164,8 @@ def node_setting_problems(
         yield Problem(key, f"not supported on {on}; use --on sim or --on hosts")
     elif cluster.main_program.command:
         yield Problem(key, "cannot be applied to a command; use another `program`")
+    if "retry_interval" in overrides:
+        yield Problem(f"{key}.retry_interval", "applies to all nodes; set it in cluster.overrides")
     for name in overrides:
         try:
             cluster.definition.setting(name)

@@ -30,7 +30,7 @@ def build_cluster(
         has_serf=product.serf,
         paths=paths,
         sizes=message_sizes(scenario, is_compressed=config.swim.compression),
-        joins=JoinRules(product.join_retry, product.ignores_old_events),
+        joins=JoinRules(spec.agent_values["retry_interval"], product.ignores_old_events),
         tcp=tcp_settings(spec.settings) if product.packets == "tcp" else None,
     )
 

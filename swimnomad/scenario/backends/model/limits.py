@@ -42,7 +42,7 @@ SETTINGS = (
     *NODE_SETTINGS,
     *("gossip_to_the_dead_time", "packet_bytes_max", "compression", "reconnect_interval"),
     *("event_buffer", "reap_interval", "reconnect_timeout", "tombstone_timeout", "broadcasts_max"),
-    *("queue_check_interval", "queue_depth_max", "queue_depth_min"),
+    *("queue_check_interval", "queue_depth_max", "queue_depth_min", "retry_interval"),
 )
 WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verify_outgoing")
 """Settings of products that the model ignores: no member changes its address or its key."""

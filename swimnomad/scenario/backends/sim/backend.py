@@ -142,7 +142,7 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self._operations = Operations(self.cluster, cluster.scale)
-        self.cluster.join_retry = cluster.definition.join_retry
+        self.cluster.join_retry = cluster.agent_values["retry_interval"]
         self.cluster.ignores_old_events = cluster.definition.ignores_old_events
         self._events = events = SimEvents(
             self.stream, self._names, self.host_of, cluster.definition.event_prefix

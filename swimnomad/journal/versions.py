@@ -24,6 +24,7 @@ LAST_WITH_ANY_FIRST_ELECTION = 6
 LAST_WITH_CONDITIONAL_VOTES = 7
 LAST_WITH_PRUNED_BROADCASTS = 7
 LAST_WITH_PLAIN_HEX = 10
+LAST_WITH_LATE_MERGES = 11
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -49,7 +50,9 @@ def restore_rules(core: Core, journal_format: int) -> None:
     if journal_format <= LAST_WITH_SENDER_ORDER:
         _restore_format_6(core, journal_format)
     core = core.serf if isinstance(core, NomadCore) else core
-    core = core.swim if isinstance(core, SerfNode) else core
+    if isinstance(core, SerfNode):
+        core.joins.merges_between_targets = journal_format > LAST_WITH_LATE_MERGES
+        core = core.swim
     if isinstance(core, SwimNode) and journal_format <= LAST_WITH_PRUNED_BROADCASTS:
         core.queue.items_max = core.config.broadcasts_max
 

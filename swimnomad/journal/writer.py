@@ -21,7 +21,7 @@ from swimnomad.errors import DISK_FULL
 from swimnomad.journal.rendering import render, render_number, rest_of_line
 from swimnomad.protocol.swim.inputs import Converge, Roster
 
-FORMAT = 11
+FORMAT = 12
 """The journal format version; increment it when the meaning of a line changes."""
 FLUSH_LINES = 512
 

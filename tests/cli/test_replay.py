@@ -80,11 +80,11 @@ def test_journal_saved_by_an_editor_is_read(swimnomad: CommandLine, journal: Pat
     [
         (None, "node-9", "node 'node-9' never starts in this journal"),
         ("", "a", "not a journal: the file is empty"),
-        ('{"journal":1,"seed":1}\n', "a", "line 1: expected journal format 2 to 11, got 1"),
+        ('{"journal":1,"seed":1}\n', "a", "line 1: expected journal format 2 to 12, got 1"),
         (
-            '{"journal":12,"seed":1,"program":"7.0"}\n',
+            '{"journal":13,"seed":1,"program":"7.0"}\n',
             "a",
-            "line 1: expected journal format 2 to 11, got 12 (written by swimnomad 7.0)",
+            "line 1: expected journal format 2 to 12, got 13 (written by swimnomad 7.0)",
         ),
         ("[]\n", "a", "line 1: invalid journal line"),
         ("{\n", "a", "line 1: invalid journal line"),

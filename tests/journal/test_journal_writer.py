@@ -84,7 +84,7 @@ def test_file_matches_hash_and_has_one_json_object_per_line(tmp_path: Path) -> N
     data = path.read_bytes()
     assert hashlib.sha256(data).hexdigest() == digest
     first, *lines, last = [json.loads(line) for line in data.splitlines()]
-    assert first == {"journal": 11, "seed": 3, "program": __version__}
+    assert first == {"journal": 12, "seed": 3, "program": __version__}
     assert last == {"end": 1 + len(lines)}
     assert {"input", "effect", "fault"} == {
         kind for line in lines for kind in ("input", "effect", "fault") if kind in line
@@ -110,7 +110,7 @@ def test_line_has_time_node_and_fields_in_declaration_order(tmp_path: Path) -> N
     journal.fault(2.0, "b", "kill")
     journal.close()
     assert path.read_text().splitlines() == [
-        f'{{"journal":11,"seed":"s","program":"{__version__}"}}',
+        f'{{"journal":12,"seed":"s","program":"{__version__}"}}',
         '{"time":0.5,"node":"a","input":"Start","advertise":"10.0.0.1:4648","incarnation":1}',
         '{"time":1.0,"node":"a","effect":"SetTimer","timer":{"type":"Alarm","number":3},"at":2.25}',
         '{"time":1.5,"node":"a","effect":"Emit","event":{"type":"Noted","text":"say \\"hi\\""}}',
@@ -140,7 +140,7 @@ def test_journal_is_readable_only_by_owner(tmp_path: Path) -> None:
         Journal(1, path).close()
     assert [stat.S_IMODE(path.stat().st_mode) for path in (fresh, there)] == [0o600, 0o600]
     assert (
-        there.read_text() == f'{{"journal":11,"seed":1,"program":"{__version__}"}}\n{{"end":1}}\n'
+        there.read_text() == f'{{"journal":12,"seed":1,"program":"{__version__}"}}\n{{"end":1}}\n'
     )
     assert os.stat(os.devnull).st_mode == device
 

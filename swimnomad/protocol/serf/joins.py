@@ -1,6 +1,7 @@
 """Joins, rejoins after a restart, and reconnection to failed members.
 
-Joins run one at a time, because the `ignore_old` option of one would otherwise affect another.
+Joins run one at a time, because the `ignore_old` option of one would otherwise affect another. The
+gossip layer gets one target at a time, so that Serf has merged each reply before the next request.
 
 Reconnection is attempted for a day (`reconnect_timeout`). The two sides of a partition mark each
 other failed and eventually stop gossiping to each other. Without these attempts they would stay
@@ -51,7 +52,9 @@ class SerfJoins:
         self._intents = intents
         self._rng = rng
         self._joins: deque[Join] = deque()  # The first one is in progress.
-        self._known: deque[JoinTarget] = deque()  # Likewise, for a rejoin.
+        self._tried = 0
+        self._failures: list[tuple[JoinTarget, str]] = []
+        self._known: deque[JoinTarget] = deque()  # The first one is being tried by a rejoin.
         self._known_tried = 0
         self._way_back: Operation | None = None
         self._reconnect: Operation | None = None
@@ -63,6 +66,8 @@ class SerfJoins:
         self.announces_while_leaving = config.swim.compat == "upstream"
         """Whether a join that ends during a leave still sends its intent, as in Serf's Join. That
         intent is newer than the leave, so peers then take the departure for a failure."""
+        self.merges_between_targets = True
+        """Whether a join passes on to each target what Serf has learned from the earlier ones."""
 
     @property
     def ignores_old_events(self) -> bool:
@@ -83,7 +88,14 @@ class SerfJoins:
         else:
             self._joins.append(join)
             if len(self._joins) == 1:
-                self._context.orders.append(join)
+                self._try_next_target()
+
+    def _try_next_target(self) -> None:
+        join = self._joins[0]
+        end = self._tried + 1 if self.merges_between_targets else None
+        targets = join.targets[self._tried : end]
+        self._tried += len(targets)
+        self._context.orders.append(Join(join.operation, targets))
 
     def refuse(self, join: Join, reason: str) -> None:
         """Fail a join without attempting it."""
@@ -98,7 +110,16 @@ class SerfJoins:
             self._context.set_tick(ReconnectTick(), self._context.config.reconnect_interval, now)
         if event.operation < 0:  # A reconnect attempt, which no caller is waiting for.
             return
+        self._failures += event.failures
+        if self._tried < len(self._joins[0].targets):
+            self._try_next_target()
+        else:
+            joined, failures = self._tried - len(self._failures), tuple(self._failures)
+            self._finish(JoinFinished(event.operation, joined, failures), now)
+
+    def _finish(self, event: JoinFinished, now: float) -> None:
         self._joins.popleft()
+        self._tried, self._failures = 0, []
         if event.joined and (self._context.is_alive or self.announces_while_leaving):
             self._intents.broadcast_join(now)
         elif event.joined:
@@ -108,7 +129,7 @@ class SerfJoins:
         while self._joins and not self._context.is_alive:
             self.refuse(self._joins.popleft(), f"this node is {self._context.lifecycle.text}")
         if self._joins:
-            self._context.orders.append(self._joins[0])
+            self._try_next_target()
 
     def rejoin(self, targets: Sequence[JoinTarget]) -> None:
         """Contact previously known members until one answers, then emit `RejoinFinished`.

@@ -200,7 +200,7 @@ def test_journal_names_the_policy_and_loads_it_only_on_request(files, swimnomad,
     scenario = f"cluster: {{nodes: 3, policy: {{name: slow, seconds: 9s}}}}\n{CRASH}"
     run(files, module, scenario, journal_path="j")
     text = (tmp_path / "j").read_text()
-    assert json.loads(text.partition("\n")[0])["journal"] == 11
+    assert json.loads(text.partition("\n")[0])["journal"] == 12
     assert "suspicion_timeout(" not in text
     assert str(tmp_path) not in text
     assert ": equal" in swimnomad("replay", "j", "--node", "node-1", "--module", "own.py").out

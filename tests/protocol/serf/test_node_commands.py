@@ -185,6 +185,16 @@ def test_concurrent_joins_are_serialized() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 1]
 
 
+def test_join_passes_on_to_each_target_what_the_earlier_ones_knew() -> None:
+    net = Net()
+    a, b, c = (net.add(serf_config(name)) for name in "abc")
+    b.user_event("one")
+    a.join(b, c)
+    net.until(lambda: a.announced(JoinFinished))
+    assert [event.joined for event in a.announced(JoinFinished)] == [2]
+    assert received(c) == [("one", b"")]
+
+
 def test_pending_joins_are_limited() -> None:
     net = Net()
     a, b = net.add(serf_config("a", waits_max=1)), net.add(serf_config("b"))
@@ -354,6 +364,15 @@ def test_shutdown_reports_pending_operations_and_cancels_timers() -> None:
     assert (forced.operation, forced.may_have_happened) == (force_leave, True)
     cancelled = {effect.timer for effect in effects if isinstance(effect, CancelTimer)}
     assert {timer for timer in a.timers if isinstance(timer, SerfTimer)} <= cancelled
+
+
+def test_shutdown_fails_the_remaining_targets_of_a_join() -> None:
+    net = Net()
+    a, b, c = (net.add(serf_config(name)) for name in "abc")
+    a.join(b, c)
+    effects = a.node.handle(Shutdown(), net.now)
+    (outcome,) = [e.event for e in effects if isinstance(e, Emit) if type(e.event) is JoinFinished]
+    assert (outcome.joined, [target.name for target, _ in outcome.failures]) == (0, ["b", "c"])
 
 
 def test_commands_fail_and_other_inputs_are_ignored_after_shutdown() -> None:

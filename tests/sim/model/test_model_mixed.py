@@ -57,6 +57,17 @@ def test_leave_during_a_join_is_taken_for_a_crash_as_on_sim() -> None:
 
 
 @pytest.mark.slow
+def test_joining_node_masks_a_leave_for_its_later_seeds_as_on_sim() -> None:
+    # node-2 joins node-1, node-3 and node-4, while node-3 starts to leave.
+    text = """
+        cluster: {product: serf-library, nodes: 4, start: converged}
+        steps: [rollout: {target: [node-2, node-3], how: leave, pause: 0s}]
+    """
+    for on in ("sim", "model"):
+        assert run_on(on, text, 1).leave_failure_events == 2, on
+
+
+@pytest.mark.slow
 def test_resumed_node_relays_an_intent_that_arrived_after_an_expired_push_pull() -> None:
     text = """
         cluster: {product: serf-library, nodes: 6, start: converged,
